@@ -1,4 +1,3 @@
-using DistCache.Locks;
 using DistCache.Routing;
 
 namespace DistCache.Engine;
@@ -33,29 +32,15 @@ internal sealed class CacheEngine : IDisposable
         var peerClient = new PeerClient(seams.Transport, time, replication.Timeouts, Membership.ExchangeAsync);
         var pauseDetector = new PauseDetector(routing, departed, time, seams.ActivityTime, replication.Timeouts, tasks);
         Context = new NodeContext(routing, Memory.Store, peerClient, tasks, seams.Clock, time, replication, logger);
-        var absenceProbe = new AbsenceProbe(Context);
 
         // The parts. The queues of the locks come first, because the leader of atomic operations consults them.
-        var lockWaiters = new LockWaiters(seams.Clock, time, seams.Random);
-        var lockQueues = new LockQueues(routing, lockWaiters, Memory.Store, peerClient, time, replication.Timeouts);
+        var (lockWaiters, lockQueues) = LockPart.CreateQueues(Context, seams);
         Data = new DataPath(Context, seams, options.Near, Memory, departed, pauseDetector, lockQueues);
         Locks = new LockPart(Context, seams, Data, lockWaiters);
         Repair = new RepairPart(Context, seams, Data, Membership, pauseDetector);
         Restart = new RestartPart(Context, seams, options, Data.Cleaner);
-        Messaging = new MessagingPart(Context, seams, Data, absenceProbe);
-        Lifecycle = new EngineLifecycle(
-            Context,
-            options,
-            seams.Time,
-            Membership,
-            pauseDetector,
-            absenceProbe,
-            Data,
-            Locks,
-            Repair,
-            Restart,
-            Messaging
-        );
+        Messaging = new MessagingPart(Context, seams, Data, Repair.AbsenceProbe);
+        Lifecycle = new EngineLifecycle(Context, options, seams, Membership, pauseDetector, Data, Locks, Repair, Restart, Messaging);
 
         // The way in for other nodes. The membership gets the requests that no part answers.
         Router = new RequestRouter(pauseDetector, Membership);

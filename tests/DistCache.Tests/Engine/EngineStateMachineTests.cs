@@ -1,4 +1,6 @@
 using DistCache.Engine;
+using DistCache.Hosting;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Engine;
 
@@ -38,9 +40,23 @@ public sealed class EngineStateMachineTests
         Assert.That(After(steps).TryStop(out _), Is.False);
     }
 
+    [TestCase(null, nameof(EngineState.Local))]
+    [TestCase("127.0.0.1:0", nameof(EngineState.Starting))]
+    public async Task Node_ThatNeverJoins_ShowsItsStop(string? listen, string expected)
+    {
+        var services = new ServiceCollection();
+        services.AddDistCache(options => options.Cluster.Listen = listen);
+        await using var provider = services.BuildServiceProvider();
+        var node = provider.GetRequiredService<Node>();
+        Assert.That(node.Engine.Lifecycle.State.Current.ToString(), Is.EqualTo(expected));
+
+        await node.StopAsync(TimeSpan.Zero);
+        Assert.That(node.Engine.Lifecycle.State.Current, Is.EqualTo(EngineState.StoppingUnopened));
+    }
+
     private static EngineStateMachine After(string steps)
     {
-        var state = new EngineStateMachine();
+        var state = new EngineStateMachine(EngineState.Starting);
         var transitions = new Dictionary<string, Action>
         {
             ["open"] = state.Open,

@@ -11,10 +11,9 @@ namespace DistCache.Engine;
 internal sealed class EngineLifecycle(
     NodeContext context,
     DistCacheOptions options,
-    TimeProvider time,
+    EngineSeams seams,
     MembershipLink membershipLink,
     PauseDetector pauseDetector,
-    AbsenceProbe absenceProbe,
     DataPath data,
     LockPart locks,
     RepairPart repair,
@@ -30,9 +29,10 @@ internal sealed class EngineLifecycle(
     /// </summary>
     private static readonly TimeSpan LongestWaitForReleases = TimeSpan.FromSeconds(1);
 
+    private readonly TimeProvider _time = seams.Time;
     private volatile HandOver? _handOver;
 
-    public EngineStateMachine State { get; } = new();
+    public EngineStateMachine State { get; } = new(seams.EntriesOutliveProcess ? EngineState.Starting : EngineState.Local);
 
     /// <summary>Joins the cluster. Call it when the transport accepts requests.</summary>
     /// <param name="createMembership">Creates the membership, which may have to look up this node's address first.</param>
@@ -70,7 +70,7 @@ internal sealed class EngineLifecycle(
             return;
         }
 
-        var handOver = repair.CreateHandOver(options.Cluster, time);
+        var handOver = repair.CreateHandOver(options.Cluster, _time);
         var keepsEntries = await restart.LeaveAsync().ConfigureAwait(false);
         await membership.LeaveAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
@@ -100,13 +100,13 @@ internal sealed class EngineLifecycle(
         messaging.Stop();
         data.Writes.Pressure.Close();
         var mayDeleteFiles = false;
-        if (membershipLink.Current is { } membership && State.TryStop(out var wasLeaving))
+        if (State.TryStop(out var wasLeaving) && membershipLink.Current is { } membership)
         {
             // The stop may have cancelled a call that was acquiring a lock. The release of that lock waits for the cancelled change, and
             // must begin before the node refuses new operations.
             var cancelledChanges = data.Writes.Order.WaitForAllAsync();
             await cancelledChanges
-                .WaitAsync(limit < LongestWaitForReleases ? limit : LongestWaitForReleases, time)
+                .WaitAsync(limit < LongestWaitForReleases ? limit : LongestWaitForReleases, _time)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             RefuseCallers();
             await DrainAsync(limit).ConfigureAwait(false);
@@ -165,7 +165,6 @@ internal sealed class EngineLifecycle(
         context.Routing.RoutingChanged += FollowMembers;
         pauseDetector.Start();
         repair.Start();
-        absenceProbe.Start();
         locks.Start();
         data.Start();
     }
@@ -186,13 +185,13 @@ internal sealed class EngineLifecycle(
     /// </summary>
     private async Task DrainAsync(TimeSpan limit)
     {
-        var startedAt = time.GetTimestamp();
+        var startedAt = _time.GetTimestamp();
         var longest = context.Replication.Timeouts.LongestOperation(options.Memory.MaximumValueBytes);
         var patience = longest < limit ? longest : limit;
         var reported = data.Accesses.FlushAsync();
-        while (IsBusy() && time.GetElapsedTime(startedAt) < patience)
+        while (IsBusy() && _time.GetElapsedTime(startedAt) < patience)
         {
-            await Task.Delay(DrainPoll, time).ConfigureAwait(false);
+            await Task.Delay(DrainPoll, _time).ConfigureAwait(false);
         }
 
         bool IsBusy() => !data.IsIdle || !reported.IsCompleted || messaging.Bus.IsDelivering;

@@ -3,7 +3,7 @@ namespace DistCache.Engine;
 /// <summary>The state of a node in its cluster. <see cref="EngineStateMachine"/> has the transitions.</summary>
 internal enum EngineState
 {
-    /// <summary>The node has not begun to join, is joining, or waits for saved files. A local cache without files stays here.</summary>
+    /// <summary>The node has not begun to join, is joining, or waits for saved files.</summary>
     Starting,
 
     /// <summary>The node answers other nodes. Its own callers wait until it has greeted the members and learned of their clears.</summary>
@@ -21,6 +21,9 @@ internal enum EngineState
     /// <summary>The node leaves after a start that ended before <see cref="Open"/>, so it still refuses reads and changes.</summary>
     LeavingUnopened,
 
-    /// <summary>The node stops after a start that ended before <see cref="Open"/>, so it keeps its saved files.</summary>
+    /// <summary>The node stops or has stopped, and was never <see cref="Open"/> to other nodes. It keeps any saved files.</summary>
     StoppingUnopened,
+
+    /// <summary>A local cache without saved files. It has nothing to join or to load, and serves only its own process.</summary>
+    Local,
 }

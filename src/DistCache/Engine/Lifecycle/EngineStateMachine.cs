@@ -5,13 +5,13 @@ namespace DistCache.Engine;
 /// never goes back.
 /// <code>
 /// Starting → Open → Serving → Leaving → Stopping
-///     └─► LeavingUnopened → StoppingUnopened
+///     └─► LeavingUnopened → StoppingUnopened ◄─ Local
 /// </code>
 /// </summary>
-internal sealed class EngineStateMachine
+internal sealed class EngineStateMachine(EngineState initial)
 {
     private readonly Lock _lock = new();
-    private volatile EngineState _current;
+    private volatile EngineState _current = initial;
 
     public EngineState Current => _current;
 

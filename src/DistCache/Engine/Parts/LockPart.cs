@@ -31,6 +31,14 @@ internal sealed class LockPart
 
     public LockQuorum Quorum { get; }
 
+    /// <summary>Creates the classes that must exist before the data path, on which the rest of this part builds.</summary>
+    public static (LockWaiters Waiters, LockQueues Queues) CreateQueues(NodeContext context, EngineSeams seams)
+    {
+        var (routing, store, peerClient, _, clock, time, replication, _) = context;
+        var waiters = new LockWaiters(clock, time, seams.Random);
+        return (waiters, new LockQueues(routing, waiters, store, peerClient, time, replication.Timeouts));
+    }
+
     /// <summary>Creates the lock operations of one cache.</summary>
     public LockCalls CreateCalls(IEntries entries, StartGate gate, OperationObserver observer, Action<int> countLocks)
     {

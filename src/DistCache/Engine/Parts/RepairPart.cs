@@ -30,6 +30,7 @@ internal sealed class RepairPart
         _pauseDetector = pauseDetector;
 
         var (routing, store, peerClient, tasks, clock, time, replication, logger) = context;
+        AbsenceProbe = new AbsenceProbe(context);
         _silentOwnerSurvey = new SilentOwnerSurvey(routing, _copies.SlotSync, tasks, replication);
         AntiEntropy = new AntiEntropy(
             routing,
@@ -79,6 +80,8 @@ internal sealed class RepairPart
         ShutdownCheck = new SafeShutdownCheck(routing, store, peerClient, _copies.Hints, Handoff, replication);
     }
 
+    public AbsenceProbe AbsenceProbe { get; }
+
     public AntiEntropy AntiEntropy { get; }
 
     public SlotHandoff Handoff { get; }
@@ -110,6 +113,7 @@ internal sealed class RepairPart
         }
 
         _clockCorrection.Start();
+        AbsenceProbe.Start();
     }
 
     /// <summary>Prepares the hand-over of a leaving node. Its time limits count from now.</summary>

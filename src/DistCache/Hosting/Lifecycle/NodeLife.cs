@@ -34,7 +34,6 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     private bool _isHosted;
     private bool _hasFailed;
     private volatile PortTakenException? _portTaken;
-    private bool _isEnding;
     private Task? _leave;
     private volatile bool _isGivenUp;
     private bool _hasLoggedLocal;
@@ -59,6 +58,9 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     /// exists, calls neither start the node nor wait for it.
     /// </summary>
     public NodeCaches Caches => _node.Caches;
+
+    /// <summary>The node leaves or has left, with its own provider or for the host of another provider. It never starts again.</summary>
+    private bool IsEnding => _phase == NodePhase.Leaving || _isGivenUp;
 
     /// <summary>Returns the caches and marks them as used, so that the host starts the node.</summary>
     public NodeCaches Use()
@@ -113,13 +115,12 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
         Task? earlier = null;
         lock (_lock)
         {
-            if (_isEnding || !_node.HasStart)
+            if (IsEnding || !_node.HasStart)
             {
                 earlier = _leave ?? Task.CompletedTask;
             }
             else
             {
-                _isEnding = true;
                 _phase = NodePhase.Leaving;
                 _leave = left.Task;
             }
@@ -205,7 +206,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
 
             _isHosted = true;
             var early = _place.TakeForHost(this);
-            if (_phase == NodePhase.Private && !_isEnding)
+            if (_phase == NodePhase.Private && !IsEnding)
             {
                 CloseGate();
                 _phase = NodePhase.Starting;
@@ -290,7 +291,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
 
         lock (_lock)
         {
-            if (!_isEnding)
+            if (!IsEnding)
             {
                 OpenGate(NodePhase.Joined);
             }
@@ -303,7 +304,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
         lock (_lock)
         {
             _portTaken = exception;
-            if (_isEnding || _phase == NodePhase.PortTaken)
+            if (IsEnding || _phase == NodePhase.PortTaken)
             {
                 return;
             }
@@ -323,7 +324,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
             Task attempt;
             lock (_lock)
             {
-                if (_isEnding || _phase != NodePhase.PortTaken)
+                if (IsEnding || _phase != NodePhase.PortTaken)
                 {
                     return;
                 }
@@ -343,13 +344,12 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     {
         lock (_lock)
         {
-            if (_isEnding)
+            if (IsEnding)
             {
                 // This node is stopping already. Wait for that, because the other node may need the same port.
                 return _hasEnded.Task;
             }
 
-            _isEnding = true;
             _isGivenUp = true;
             CloseGate();
             var step = _step;

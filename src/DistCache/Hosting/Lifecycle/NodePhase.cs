@@ -1,6 +1,9 @@
 namespace DistCache.Hosting;
 
-/// <summary>The phases of a node. <see cref="NodeLife"/> describes the transitions.</summary>
+/// <summary>
+/// What a service provider does with its node. <see cref="NodeLife"/> describes the transitions. The state of the node itself is its
+/// <see cref="Engine.EngineState"/>: the engine of a private cache, for example, may have stopped or may never have started.
+/// </summary>
 internal enum NodePhase
 {
     /// <summary>The node has not joined yet. The start of the host or the first use of the cache starts it.</summary>
