@@ -1,9 +1,11 @@
 using System.Text.RegularExpressions;
+using DistCache.Entries;
 
 namespace DistCache.Tests.Architecture;
 
 /// <summary>
-/// The core names no feature, neither in code nor in comments. <see cref="LayeringTests"/> keeps the features' types out.
+/// The core names no feature, neither in code nor in comments. <see cref="LayeringTests"/> keeps the features' types out. Removals by tag
+/// are a mechanism of the core, like clears by prefix, so the core may name tags and has the mark of their removals.
 /// </summary>
 internal sealed partial class CoreTests
 {
@@ -13,11 +15,24 @@ internal sealed partial class CoreTests
 
     private static readonly string[] Folders = ["Storage", "Replication", "Near", "Persistence"];
 
+    /// <summary>The texts of the rows, without the control character, which source code can spell in several ways.</summary>
+    private static readonly string[] RowTexts =
+    [
+        .. typeof(KeySpaces)
+            .GetFields()
+            .Select(static row => ((KeySpace)row.GetValue(null)!).Text.TrimStart('\u0001'))
+            .Where(static text => text.Length > 0),
+    ];
+
     private static readonly (string Path, string Word)[] Exceptions =
     [
         // The documentation of public options tells applications what is protected.
         ("Storage/MemoryOptions.cs", "session"),
         ("Storage/MemoryOptions.cs", "sign in"),
+        // This is a bit mask.
+        ("Storage/Index/KeyHash.cs", "0xFF"),
+        // This mark tells the removal of a tag from a clear by prefix.
+        ("Storage/RemovedTags.cs", "0xFE"),
         // A folder has a lock file.
         ("Persistence/Disks/FolderDisk.cs", "is lock"),
         // The protocol of leases calls the unbroken series of one holder's leases a session.
@@ -46,6 +61,10 @@ internal sealed partial class CoreTests
     [TestCase("KeySpaces.Lock.Contains(key)")]
     [TestCase("KeySpaces.Of(key).Kind")]
     [TestCase("key.StartsWith(\"hybrid:\"u8)")]
+    [TestCase("key.StartsWith(\"source/\"u8)")]
+    [TestCase("key.StartsWith(\"\\u0001render:\"u8)")]
+    [TestCase("key[0] == 0xFF")]
+    [TestCase("key is [0xfc, ..]")]
     [TestCase("// A Redis client can set this.")]
     public void FindViolations_NamedFeature_IsReportedWithTheRemedy(string line) =>
         Assert.That(
@@ -55,14 +74,16 @@ internal sealed partial class CoreTests
 
     [TestCase("lock (_lock) // The shard's lock guards it.")]
     [TestCase("KeySpaces.Has(key, KeyTraits.Unsaved)")]
+    [TestCase("hash & 0xFFFF")]
     [TestCase("Redistribute(HybridClock clock, source.Record.Identity)")]
     public void FindViolations_WordsOfTheCore_AreNotReported(string line) => Violations.AssertNone(FindViolations("Storage/A.cs", [line]));
 
     private static IEnumerable<string> FindViolations(string path, string[] lines) =>
         from line in lines.Index()
         let words = WordBreak().Replace(line.Item, " ").ToLowerInvariant()
-        from match in Feature().Matches(words).Concat(Row().Matches(line.Item))
-        let name = match.Groups["name"].Value
+        let matches = Feature().Matches(words).Concat(Row().Matches(line.Item))
+        let texts = RowTexts.Where(text => line.Item.Contains(text, StringComparison.Ordinal))
+        from name in matches.Select(static match => match.Groups["name"].Value).Concat(texts)
         where !Exceptions.Contains((path, name))
         select $"{path}({line.Index + 1}): the core names a feature (\"{name}\"). {Remedy}";
 
@@ -77,6 +98,6 @@ internal sealed partial class CoreTests
     )]
     private static partial Regex Feature();
 
-    [GeneratedRegex(@"\b(?<name>KeySpaces\.(?!Has\b)\w+|KeyKind)\b")]
+    [GeneratedRegex(@"\b(?<name>KeySpaces\.(?!Has\b)\w+|KeyKind|(?i:0xF[C-F]))\b")]
     private static partial Regex Row();
 }

@@ -7,9 +7,12 @@ using DistCache.Tests.Storage;
 
 namespace DistCache.Tests.Entries;
 
-/// <summary>Checks each row of the table against a running store. A new row needs no change here.</summary>
+/// <summary>Checks each row of the table against a running store. Only the list of released prefixes is written by hand.</summary>
 internal sealed class KeySpaceTests
 {
+    /// <summary>One of 2^48 random keys begins with a given prefix of this length.</summary>
+    private const int ShortestMarkedPrefix = 6;
+
     private const int Budget = 2 << 20;
     private const int ValueBytes = 1_000;
     private const int FloodCount = 2 * Budget / ValueBytes;
@@ -42,6 +45,20 @@ internal sealed class KeySpaceTests
     {
         Assert.That(KeySpaces.Of(Convert.FromHexString(hex)), Is.SameAs(KeySpaces.Ordinary));
         Assert.That(Enum.GetValues<KeyTraits>().Where(trait => KeySpaces.Has(Convert.FromHexString(hex), trait)), Is.Empty);
+    }
+
+    [TestCaseSource(nameof(Rows))]
+    public void Prefix_WithAMarkOtherThanFF_IsTooLongForRandomKeys(KeySpace row)
+    {
+        var hasMark = row.Prefix.Length > Encoding.UTF8.GetByteCount(row.Text);
+        if (hasMark && row.Prefix[0] != 0xFF)
+        {
+            Assert.That(
+                row.Prefix.Length,
+                Is.AtLeast(ShortestMarkedPrefix),
+                "Binary keys of Redis clients may begin with any byte but FF. Lengthen the prefix."
+            );
+        }
     }
 
     [TestCaseSource(nameof(Rows))]
