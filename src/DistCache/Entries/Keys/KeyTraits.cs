@@ -33,7 +33,8 @@ internal enum KeyTraits : ushort
 
     /// <summary>
     /// The keys are not the application's. They are not cleared by prefix, reported as written or matched with
-    /// <c>Memory.ProtectedPrefixes</c>, and Redis clients can neither list nor use them.
+    /// <c>Memory.ProtectedPrefixes</c>, and Redis clients can neither list nor use them. This trait does not hide a key from the
+    /// dashboard; <see cref="KeyKind.Internal"/> does.
     /// </summary>
     Unlisted = 1 << 5,
 
