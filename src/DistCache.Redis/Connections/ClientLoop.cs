@@ -51,13 +51,18 @@ internal sealed class ClientLoop(RedisClient client, ClientSocket socket, RedisP
     {
         try
         {
-            for (var reads = 0; !client.IsEnding && !socket.IsClosed; )
+            var immediateReads = 0;
+            while (!client.IsEnding && !socket.IsClosed)
             {
                 LendOutput();
                 var receiving = _input.ReceiveAsync(_reader.ExpectedBytes);
-                if (receiving.IsCompleted && ++reads % ReadsPerTurn == 0)
+                if (receiving.IsCompleted)
                 {
-                    await Task.Yield();
+                    immediateReads++;
+                    if (immediateReads % ReadsPerTurn == 0)
+                    {
+                        await Task.Yield();
+                    }
                 }
 
                 var received = await receiving.ConfigureAwait(false);

@@ -133,11 +133,13 @@ internal sealed class HeldLeases(
             return leases;
         }
 
-        return _leases = new Leases(
+        var fresh = new Leases(
             routing.Epoch,
             NextGeneration(),
             [.. routing.Owners.Select(owner => new PeerLease(owner.Record.Identity, NextGeneration, _longestLife))]
         );
+        _leases = fresh;
+        return fresh;
     }
 
     private uint NextGeneration() => Interlocked.Increment(ref _lastGeneration);

@@ -203,8 +203,20 @@ internal sealed class SlotPlacement
     private void Give(int slot, int rank, ushort node)
     {
         Owners[(slot * _ownerCount) + rank] = node;
-        PrimaryCounts[node] += rank == 0 ? 1 : 0;
-        if (++_copies[node] == _zoneBound && --_openNodes[_zones[node]] == 0)
+        if (rank == 0)
+        {
+            PrimaryCounts[node]++;
+        }
+
+        _copies[node]++;
+        if (_copies[node] != _zoneBound)
+        {
+            return;
+        }
+
+        var zone = _zones[node];
+        _openNodes[zone]--;
+        if (_openNodes[zone] == 0)
         {
             _openZones--;
         }

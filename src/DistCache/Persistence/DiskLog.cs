@@ -381,7 +381,9 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
                 return;
             }
 
-            (_snapshotBytes, _needsSnapshot, _snapshotPause) = (length, false, TimeSpan.Zero);
+            _snapshotBytes = length;
+            _needsSnapshot = false;
+            _snapshotPause = TimeSpan.Zero;
         }
         catch (Exception exception) when (DiskError.Is(exception) || exception is OutOfMemoryException)
         {
@@ -396,7 +398,10 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
         List<SavedSet> deleted = [];
         foreach (var set in loaded)
         {
-            deleted.AddRange(await folder.TryRemoveAsync(() => folder.DeleteAsync(set.Names)).ConfigureAwait(false) ? [set] : []);
+            if (await folder.TryRemoveAsync(() => folder.DeleteAsync(set.Names)).ConfigureAwait(false))
+            {
+                deleted.Add(set);
+            }
         }
 
         Report(ref _snapshotProblem, problem: null);

@@ -109,7 +109,8 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         // Otherwise the timer would keep the async locals of the first writer.
         using var detached = Guard.DetachFromCaller();
         ITimer? timer = null;
-        return timer = time.CreateGuardedTimer(Tick, null, EntryStore.SweepInterval, EntryStore.SweepInterval);
+        timer = time.CreateGuardedTimer(Tick, null, EntryStore.SweepInterval, EntryStore.SweepInterval);
+        return timer;
 
         void Tick(object? _)
         {
@@ -171,11 +172,19 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
             if (!removal.ExpireIfDue(handle, now))
             {
                 earliest = Math.Min(earliest, removal.LookedAtAgain(handle, now));
+                continue;
             }
-            else if (isLast || ++removed == Batch)
+
+            if (isLast)
             {
                 // After its last entry was removed, the page has returned to the pool. Another shard may already be using it.
-                return !isLast;
+                return false;
+            }
+
+            removed++;
+            if (removed == Batch)
+            {
+                return true;
             }
         }
 

@@ -194,13 +194,19 @@ internal sealed class DelegatedWrite(
     /// <summary>The result of the write; null if another attempt follows.</summary>
     private WriteReply? Consider(PeerReply reply, Member target, RoutingSnapshot routing)
     {
-        switch (reply)
+        if (reply is WriteReply { Outcome: WriteOutcome.Older } && _acknowledged is null && write.IsAwaited)
         {
-            case WriteReply { Outcome: WriteOutcome.Older }
-                when _acknowledged is null && write.IsAwaited && ++_rejectedVersions < MaximumVersions:
+            _rejectedVersions++;
+            if (_rejectedVersions < MaximumVersions)
+            {
                 // The reply has advanced the clock, so the next version is above the one that the owner has.
                 _needsNewVersion = true;
                 return null;
+            }
+        }
+
+        switch (reply)
+        {
             case WriteReply { Outcome: WriteOutcome.Older } superseded
                 when write.IsAwaited && Math.Max(superseded.Copies, _selector.MarkAhead(target, routing)) < superseded.NeededCopies:
                 // Other callers write this key continuously. Their later version may win, since they wrote while this write was waiting.

@@ -54,7 +54,9 @@ internal sealed class OwnerRoom
             return first;
         }
 
-        (_credit, _admitsAll, _reservedFor) = (Math.Min(_credit, _lastingBytes), false, null);
+        _credit = Math.Min(_credit, _lastingBytes);
+        _admitsAll = false;
+        _reservedFor = null;
         return null;
     }
 

@@ -164,7 +164,9 @@ internal sealed class RosterKeeper(
                 _foundNumber = (_report?.Number ?? 0) + 1;
             }
 
-            (_found, _isChecking, _hasUnknownSets) = (found, isChecking, hasUnknownSets);
+            _found = found;
+            _isChecking = isChecking;
+            _hasUnknownSets = hasUnknownSets;
         }
 
         Refresh();

@@ -28,9 +28,13 @@ internal struct ReuseMeter
 
     public void Hit()
     {
-        if (++_hits == HitsPerSample)
+        _hits++;
+        if (_hits == HitsPerSample)
         {
-            (_waitedBefore, _hitsBefore, _waited, _hits) = (_waited, _hits, 0, 0);
+            _waitedBefore = _waited;
+            _hitsBefore = _hits;
+            _waited = 0;
+            _hits = 0;
         }
     }
 }
