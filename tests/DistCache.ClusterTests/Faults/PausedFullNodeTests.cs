@@ -13,7 +13,10 @@ internal sealed class PausedFullNodeTests : ClusterTest
     {
         var cluster = NewCluster(2, NodeHost.ConsoleRole, "--DistCache:Memory:SizeLimit=16MB");
         await cluster.StartAsync(0);
-        await cluster.StartAsync(1, isOfRelease03 ? await ReleasedNode.GetProgramAsync("0.3") : null);
+
+        // Otherwise the entries that this node imports after its pause may evict its old copies before any node has to judge them.
+        const string KeepsOldCopies = "--DistCache:Memory:ProtectedPrefixes:0=key";
+        await cluster.StartAsync(1, isOfRelease03 ? await ReleasedNode.GetProgramAsync("0.3") : null, KeepsOldCopies);
         await cluster.WaitUntilAgreedAsync();
         await WriteAsync(cluster[0], "fill", 20_000, NewValue);
         var keys = await WriteAsync(cluster[0], "key", 2_000, OldValue);
