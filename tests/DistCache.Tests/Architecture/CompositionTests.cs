@@ -2,7 +2,8 @@ using DistCache.Engine;
 
 namespace DistCache.Tests.Architecture;
 
-public sealed class CompositionTests
+[Category("Slow")]
+internal sealed class CompositionTests
 {
     private static readonly string[] CompositionRoot =
     [

@@ -102,11 +102,10 @@ internal sealed class SharedConnectionTests
         using var secondProxy = NewProxy();
         var strangers = Enumerable.Range(0, TransportLimits.StreamsPerConnection).Select(_ => Open([0], secondProxy)).ToList();
 
-        var failure = Assert.CatchAsync<HttpRequestException>(async () =>
+        Assert.CatchAsync<HttpRequestException>(async () =>
             await await Task.WhenAny(strangers.Select(static stranger => stranger.ReadStatusAsync()))
         );
 
-        TestContext.Out.WriteLine(failure!.GetBaseException().Message);
         strangers.ForEach(static stranger => stranger.Dispose());
     }
 
