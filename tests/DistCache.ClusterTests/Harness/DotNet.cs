@@ -8,14 +8,15 @@ internal static class DotNet
 
     /// <summary>
     /// Nothing is fetched, so neither a cold package cache nor a lost network matters: what is built has no packages, except that the SDK would fetch
-    /// one that checks a trimmable library. No build server stays behind. The analyzers have run in the build of the solution.
+    /// one that checks a trimmable library. No build server stays behind, unless the environment asks for the compiler server, as .ci/run does.
+    /// The analyzers have run in the build of the solution.
     /// </summary>
     private static readonly string[] BuildSwitches =
     [
         "--configuration",
         "Release",
         "-nodeReuse:false",
-        "-p:UseSharedCompilation=false",
+        $"-p:UseSharedCompilation={Environment.GetEnvironmentVariable("UseSharedCompilation") ?? "false"}",
         "-p:IsTrimmable=false",
         "-p:NuGetAudit=false",
         "-p:RunAnalyzers=false",
