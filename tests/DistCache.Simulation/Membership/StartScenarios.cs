@@ -4,6 +4,7 @@ using DistCache.Simulation.Checkers;
 namespace DistCache.Simulation.Membership;
 
 /// <summary>How clusters come to be.</summary>
+[Category("Slow")]
 public sealed class StartScenarios
 {
     [Test]
@@ -44,7 +45,6 @@ public sealed class StartScenarios
 
     /// <summary>Whom the rumour misses hears of it by a probe or an exchange, seconds later.</summary>
     [Test]
-    [Category("Slow")]
     public void Join_WhereNobodyReadsOrWrites_IsKnownToAllAsSoonAsRumoursTravel([Values(7, 8, 9)] int nodes)
     {
         var missed = Enumerable.Range(1, 200).Where(seed => !IsKnownSoon(nodes, seed));

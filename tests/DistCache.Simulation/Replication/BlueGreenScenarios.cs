@@ -1,6 +1,7 @@
 namespace DistCache.Simulation.Replication;
 
 /// <summary>How fast and for how long leaving nodes hand over their entries, and what they report.</summary>
+[Category("Slow")]
 public sealed class BlueGreenScenarios
 {
     /// <summary>Over these links the hand-over of nearly full nodes takes longer than 10 s at full speed.</summary>

@@ -1,6 +1,7 @@
 namespace DistCache.Simulation.Replication;
 
 /// <summary>Planned changes under load: every read on every node is as promised all the time, and every one is answered.</summary>
+[Category("Slow")]
 public sealed class ChangeScenarios
 {
     /// <summary>At each of three callers: more than a thousand in all.</summary>
@@ -62,7 +63,6 @@ public sealed class ChangeScenarios
     }
 
     [Test]
-    [Category("Slow")]
     public void RollingRestart_Graceful_UnderLoad([Range(1, 3)] int seed)
     {
         using var cluster = Loaded(3, seed, OperationsPerSecond);
@@ -79,7 +79,6 @@ public sealed class ChangeScenarios
     }
 
     [Test]
-    [Category("Slow")]
     public void RollingRestart_ByCrash_UnderLoad_LosesNothing([Values(1)] int seed)
     {
         using var cluster = Loaded(3, seed, OperationsPerSecond);
@@ -155,7 +154,6 @@ public sealed class ChangeScenarios
 
     /// <summary>An owner dies while they differ: the other one may disown the key by its table.</summary>
     [Test]
-    [Category("Slow")]
     public void Crash_WhileTablesDiffer_FailsNoWrite([Values(0.9, 1.1, 1.3, 1.5)] double secondsAfterTheJoin, [Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(4, seed).Form();

@@ -7,6 +7,7 @@ using static DistCache.Simulation.Replication.CacheCluster;
 namespace DistCache.Simulation.Replication;
 
 /// <summary>Members that hold no entries. The swarms run with clients too.</summary>
+[Category("Slow")]
 public sealed class ClientScenarios
 {
     private const int Keys = 40;
@@ -290,7 +291,6 @@ public sealed class ClientScenarios
     }
 
     [Test]
-    [Category("Slow")]
     public void NearCopies_OfMoreClientsThanAMarkHasBits_AreAllKeptAndAllDropped()
     {
         using var cluster = new CacheCluster(1, hasNearCopies: true, clients: 67).Form();

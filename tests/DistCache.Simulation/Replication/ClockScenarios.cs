@@ -1,6 +1,7 @@
 namespace DistCache.Simulation.Replication;
 
 /// <summary>Clocks that are wrong by days, as after a boot without a time server, and are set right while the node runs.</summary>
+[Category("Slow")]
 public sealed class ClockScenarios
 {
     private const int ClockCorrected = 309;

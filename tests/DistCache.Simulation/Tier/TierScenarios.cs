@@ -6,6 +6,7 @@ using static DistCache.Simulation.Replication.CacheCluster;
 namespace DistCache.Simulation.Tier;
 
 /// <summary>Three nodes, each with about three times its memory in values.</summary>
+[Category("Slow")]
 internal sealed class TierScenarios
 {
     private const string Key = "k0";
