@@ -3,7 +3,6 @@ namespace DistCache.ClusterTests;
 /// <summary>Nodes that reach each other only through proxies which understand HTTP/2.</summary>
 [Platform(Unix)]
 [Category("Processes")]
-[Parallelizable]
 internal sealed class MeshTests : ClusterTest
 {
     private const string Secret = "--DistCache:Cluster:SharedSecret=the secret of this cluster";

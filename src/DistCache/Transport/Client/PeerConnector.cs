@@ -23,6 +23,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     private DialledTlsStream? _tls;
     private RequestStream? _requests;
     private Stream? _replies;
+    private bool _hasSentProof;
 
     /// <summary>True if the dial has arrived at this node's own port.</summary>
     public bool IsSelf { get; set; }
@@ -152,6 +153,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         {
             await SendAsync(new Batch(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByDialler(secret, own, peer))))
                 .ConfigureAwait(false);
+            _hasSentProof = true;
             var proof = ControlCodec.ReadProof(await ReadAsync().ConfigureAwait(false));
             if (!CryptographicOperations.FixedTimeEquals(proof.Span, SharedSecretProof.ByListener(secret, own, peer)))
             {
@@ -202,6 +204,13 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             _ when Find<SocketException>(exception) is { } socket => new PeerFault(
                 FaultKind.Unreachable,
                 $"{address} cannot be reached: {socket.Message}"
+            ),
+
+            // A node resets a refused stream right after its status. If HAProxy reads both at once, it passes on only the reset.
+            _ when _hasSentProof && Find<HttpProtocolException>(exception) is not null => new PeerFault(
+                FaultKind.Refused,
+                $"{address} reset the stream when it got the proof of this node's secret. Check that both nodes have the same "
+                    + "Cluster.SharedSecret. The log of the other node has the reason."
             ),
             _ => new PeerFault(
                 FaultKind.Refused,

@@ -170,6 +170,22 @@ internal sealed class HostilePeerTests
         Assert.That(chunks, Is.LessThan(ValueBufferPool / PeerLimits.SentChunkBytes));
     }
 
+    /// <summary>A proxy can pass on the reset of a refused stream without its status.</summary>
+    [Test]
+    public async Task Stream_ThatIsResetAfterTheProof_NamesTheSecret()
+    {
+        await using var here = TestNode.Create("here", secret: "a secret");
+        await using var peer = await HostilePeer.StartAsync(
+            static _ => [],
+            endsAfterwards: false,
+            prove: static _ => throw new InvalidOperationException("Kestrel resets the stream.")
+        );
+
+        var reply = await here.Transport.SendAsync(peer.Address, TestNode.Read("key"), TestNode.Patience, CancellationToken.None);
+
+        Assert.That(((PeerFault)reply).Reason, Does.Contain("Cluster.SharedSecret"));
+    }
+
     private static IEnumerable<TestCaseData> FalseProofs()
     {
         yield return Case("the dialler's own", proof => proof);
