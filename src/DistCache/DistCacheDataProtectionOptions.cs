@@ -6,7 +6,7 @@ public sealed class DistCacheDataProtectionOptions
     /// <summary>
     /// The secret whose keys protect new cookies and tokens: at least 32 random bytes in Base64, as <c>openssl rand -base64 32</c> prints
     /// them. It must be the same on all instances, and must differ from <c>Cluster.SharedSecret</c>. Whoever knows the secret can read and
-    /// forge all cookies. Only the environment Development may run without it.
+    /// forge all cookies. Default: derived from <c>DistCacheOptions.Secret</c>. Only the environment Development may run without both.
     /// </summary>
     public string? Secret { get; set; }
 

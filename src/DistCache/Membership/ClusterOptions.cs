@@ -74,10 +74,35 @@ public sealed class ClusterOptions
 
     /// <summary>
     /// A secret that all nodes share. At the start of each connection both nodes prove that they know it, without sending it. At least 16
-    /// characters, better 32 random ones. Default: none. The secret keeps unauthenticated clients out; for encryption set
-    /// <see cref="Tls"/>.
+    /// characters, better 32 random ones. Default: the peer secret that derives from the option <c>Secret</c>, or none. The secret keeps
+    /// unauthenticated clients out; for encryption set <see cref="Encryption"/> or <see cref="Tls"/>.
     /// </summary>
     public string? SharedSecret { get; set; }
+
+    /// <summary>
+    /// Further values of <see cref="SharedSecret"/> that this node accepts from peers while the secret is being changed. Each entry is one
+    /// secret, also if it contains a comma.
+    /// </summary>
+    public IList<string> AcceptedSecrets { get; } = [];
+
+    /// <summary>
+    /// How far nodes prove that they know the secret. Default: <see cref="SecurityStage.Required"/> if there is a secret. Set it only to
+    /// give a running cluster its first secret, or to take the secret away.
+    /// </summary>
+    public SecurityStage? Authentication { get; set; }
+
+    /// <summary>
+    /// How far nodes use TLS with an identity that derives from the secret, which needs no certificate. Default:
+    /// <see cref="SecurityStage.Required"/> with <c>Strict</c> and a secret, unless <see cref="Tls"/> requires certificates; otherwise
+    /// <see cref="SecurityStage.Off"/>.
+    /// </summary>
+    public SecurityStage? Encryption { get; set; }
+
+    /// <summary>
+    /// Whether the health check <c>distcache-ready</c> is added, with the tag <c>ready</c>. It fails while this node cannot serve, or while
+    /// its seeds refuse it. Default: the value of <c>Strict</c>.
+    /// </summary>
+    public bool? ReadinessCheck { get; set; }
 
     /// <summary>Encryption and certificates between nodes. TLS is off until a certificate is set.</summary>
     public TlsOptions Tls { get; } = new();

@@ -44,6 +44,12 @@ public sealed class TlsOptions
     /// </summary>
     public bool RequireClientCertificate { get; set; } = true;
 
+    /// <summary>
+    /// How far nodes use the certificate. Default: <see cref="SecurityStage.Required"/> if a certificate is set. Set it only to turn
+    /// certificates on or off in a running cluster.
+    /// </summary>
+    public SecurityStage? Stage { get; set; }
+
     internal Func<X509Certificate2>? Provider { get; private set; }
 
     // The name by which messages call a property. The Redis port loads its certificate with these options, and has other names for them.

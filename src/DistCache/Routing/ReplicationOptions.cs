@@ -60,6 +60,12 @@ public sealed class ReplicationOptions
     /// writing. 1 to 256; the default is 1, which never stops writes.
     /// </summary>
     public int MinimumMembers { get; set; } = 1;
+
+    /// <summary>
+    /// Whether renewing locks and cluster singletons need a majority of the servers as they last were, so that a partition never gives two
+    /// holders. Plain reads and writes do not depend on that majority. Default: the value of <c>Strict</c>.
+    /// </summary>
+    public bool? MajorityLocks { get; set; }
 }
 
 /// <summary>Which nodes may answer a read.</summary>

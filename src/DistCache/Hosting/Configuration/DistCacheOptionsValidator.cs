@@ -32,6 +32,7 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         CheckHybrid(options.Hybrid, failures);
         failures.AddRange(ClientSettings.FindFailures(options));
         failures.AddRange(DiskTierSettings.FindFailures(options));
+        failures.AddRange(SecretSettings.FindFailures(options));
         CheckEnum("Persistence.OnMissingMembers", options.Persistence.OnMissingMembers, failures);
         if (options.Persistence.Folder is { } folder && FolderPath.Check("Persistence.Folder", folder, options.Cluster) is { } failure)
         {

@@ -13,8 +13,6 @@ namespace DistCache.Hosting;
 internal static class OptionsFromConfiguration
 {
     private const string Listen = "Cluster:Listen";
-    private const string Seeds = "Cluster:Seeds";
-    private const string AcceptedSecrets = "DataProtection:AcceptedSecrets";
 
     public static void Add(IServiceCollection services, IConfiguration configuration)
     {
@@ -67,15 +65,21 @@ internal static class OptionsFromConfiguration
     /// </summary>
     private static void ReadTexts(DistCacheOptions options, IConfiguration configuration)
     {
-        if (configuration[AcceptedSecrets] is { Length: > 0 } secrets)
-        {
-            options.DataProtection.AcceptedSecrets.Add(secrets);
-        }
-
         var cluster = options.Cluster;
-        if (configuration[Seeds] is { Length: > 0 } seeds)
+        (string Key, IList<string> List)[] lists =
+        [
+            ("AcceptedSecrets", options.AcceptedSecrets),
+            ("RetiredSecrets", options.RetiredSecrets),
+            ("Cluster:AcceptedSecrets", cluster.AcceptedSecrets),
+            ("Cluster:Seeds", cluster.Seeds),
+            ("DataProtection:AcceptedSecrets", options.DataProtection.AcceptedSecrets),
+        ];
+        foreach (var (key, list) in lists)
         {
-            cluster.Seeds.Add(seeds);
+            if (configuration[key] is { Length: > 0 } text)
+            {
+                list.Add(text);
+            }
         }
 
         var isSet = configuration

@@ -280,7 +280,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         var persistence = Options.Persistence.Folder is null ? PeerFeatures.None : PeerFeatures.Persistence;
         return new TransportSettings(cluster.Name)
         {
-            Secret = cluster.SharedSecret is { } secret ? Encoding.UTF8.GetBytes(secret) : null,
+            Secret = new PeerSecurity(Options).Secret is { } secret ? Encoding.UTF8.GetBytes(secret) : null,
             Features =
                 PeerFeatures.Batches
                 | PeerFeatures.Changes
