@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using DistCache.Entries;
 using DistCache.Membership;
+using DistCache.Partitioning;
 using DistCache.Routing;
 
 namespace DistCache;
@@ -13,7 +14,7 @@ public sealed class ClusterView
     internal ClusterView(RoutingSnapshot routing)
     {
         _routing = routing;
-        Members = [.. routing.View.Members.Select(MemberOf)];
+        Members = [.. routing.View.Members.Select(member => ClusterMember.Of(member, routing.SlotMap, routing.IsSelf(member)))];
     }
 
     /// <summary>All members including this node, ordered by name.</summary>
@@ -39,23 +40,6 @@ public sealed class ClusterView
 
         return names.ToImmutable();
     }
-
-    private ClusterMember MemberOf(Member member)
-    {
-        var index = _routing.SlotMap.IndexOf(member.Name);
-        return new ClusterMember(
-            member.Name.ToString(),
-            member.Record.Identity.Incarnation,
-            member.Address.ToString(),
-            member.Record.Zone,
-            member.State,
-            index < 0 ? 0 : _routing.SlotMap.ShareOf(index),
-            _routing.IsSelf(member)
-        )
-        {
-            Role = member.IsClient ? ClusterRole.Client : ClusterRole.Server,
-        };
-    }
 }
 
 /// <summary>A member in a <see cref="ClusterView"/>.</summary>
@@ -80,4 +64,18 @@ public sealed record ClusterMember(
 {
     /// <summary>Whether the member holds entries.</summary>
     public ClusterRole Role { get; init; }
+
+    internal static ClusterMember Of(Member member, SlotMap? slotMap, bool isSelf) =>
+        new(
+            member.Name.ToString(),
+            member.Record.Identity.Incarnation,
+            member.Address.ToString(),
+            member.Record.Zone,
+            member.State,
+            slotMap?.IndexOf(member.Name) is >= 0 and int index ? slotMap.ShareOf(index) : 0,
+            isSelf
+        )
+        {
+            Role = member.IsClient ? ClusterRole.Client : ClusterRole.Server,
+        };
 }

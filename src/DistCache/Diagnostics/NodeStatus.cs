@@ -50,6 +50,9 @@ internal sealed record NodeStatus(
     /// <summary>Its disk tier; null if it has none.</summary>
     public TierStatus? Tier { get; init; }
 
+    /// <summary>It answers an <see cref="AdminRequest"/>; false from a node of release 0.2 or 0.3.</summary>
+    public bool TakesJobs { get; init; }
+
     /// <summary>Reads the status in a reply. Null if it has another form: another release may use the same names differently.</summary>
     public static NodeStatus? Parse(ReadOnlySpan<byte> json)
     {

@@ -59,6 +59,7 @@ internal sealed class StatusReader(
             lines
         )
         {
+            TakesJobs = true,
             Evictions = memory.Store.Statistics.EvictedForSize,
             Singletons = singletons.Length > 0 ? singletons : null,
             Tier = numbers.Tier is { } tier

@@ -33,13 +33,15 @@ internal static class NodeFactory
         _current = services;
         try
         {
-            return new Node(
+            var node = new Node(
                 services.GetRequiredService<IOptions<DistCacheOptions>>(),
                 services.GetRequiredService<TimeProvider>(),
                 TimeProvider.System,
                 services.GetService<ILoggerFactory>(),
                 services.GetService<IHostEnvironment>()?.ApplicationName
             );
+            AdminRegistration.AddResponder(node, services);
+            return node;
         }
         finally
         {

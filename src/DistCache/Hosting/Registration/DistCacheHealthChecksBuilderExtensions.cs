@@ -43,7 +43,7 @@ public static class DistCacheHealthChecksBuilderExtensions
             }
         });
 
-    private static NodeHealthCheck CreateCheck(IServiceProvider services)
+    internal static NodeHealthCheck CreateCheck(IServiceProvider services)
     {
         var node = services.GetRequiredService<Node>();
         var engine = node.Engine;

@@ -300,6 +300,7 @@ public static class DistCacheServiceCollectionExtensions
         services.TryAddSingleton(NodeFactory.Create);
         services.TryAddSingleton<NodeLife>();
         services.TryAddSingleton(static provider => provider.GetRequiredService<NodeLife>().Caches.Cluster);
+        services.TryAddSingleton(AdminRegistration.CreateForMember);
         services.TryAddSingleton(static provider =>
             provider.GetRequiredService<NodeLife>().Caches.Entrance with
             {

@@ -1,16 +1,34 @@
 using DistCache.Entries;
+using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
 
 namespace DistCache.Restart;
 
 /// <summary>Makes all servers write a snapshot, for a backup or before a planned stop of the whole cluster.</summary>
-internal sealed class ClusterSave(RoutingManager routingManager, PeerClient peerClient, NodeSave? own, HybridClock clock, TimeProvider time)
+internal sealed class ClusterSave(
+    Func<IEnumerable<Member>> servers,
+    Func<Member, SaveRequest, TimeSpan, CancellationToken, ValueTask<PeerReply>> send,
+    HybridClock clock,
+    TimeProvider time
+)
 {
     public static readonly SaveReply NoFolder = new(IsDone: false, "Persistence.Folder is not set.");
 
     /// <summary>A save fails if a member does not answer for this long. A member that is writing all its entries may be busy.</summary>
     private static readonly TimeSpan SaveReplyTimeout = TimeSpan.FromSeconds(10);
+
+    /// <summary>The save of a member, which follows that member's view of the servers.</summary>
+    public ClusterSave(RoutingManager routingManager, PeerClient peerClient, NodeSave? own, HybridClock clock, TimeProvider time)
+        : this(
+            () => routingManager.Current.LiveServers,
+            (member, request, timeout, cancellationToken) =>
+                routingManager.Current.IsSelf(member)
+                    ? new(own?.Handle(request) ?? NoFolder)
+                    : peerClient.SendAsync(member.Address, request, timeout, cancellationToken),
+            clock,
+            time
+        ) { }
 
     /// <summary>
     /// Writes the entries of all members to their disks. Returns the first problem, or null. After a problem the nodes hand their entries
@@ -59,23 +77,21 @@ internal sealed class ClusterSave(RoutingManager routingManager, PeerClient peer
 
     private async Task<SaveReply[]> SendToAllAsync(SaveRequest request, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        var routing = routingManager.Current;
         return await Task.WhenAll(
-                routing.LiveServers.Select(async member =>
-                {
-                    var reply = routing.IsSelf(member)
-                        ? own?.Handle(request) ?? NoFolder
-                        : await peerClient.SendAsync(member.Address, request, timeout, cancellationToken).ConfigureAwait(false);
-                    return reply switch
+                servers()
+                    .Select(async member =>
                     {
-                        SaveReply { Problem.Length: > 0 } failed when failed != SaveReply.Withdrawn => failed with
+                        var reply = await send(member, request, timeout, cancellationToken).ConfigureAwait(false);
+                        return reply switch
                         {
-                            Problem = $"{member.Name}: {failed.Problem}",
-                        },
-                        SaveReply save => save,
-                        _ => new SaveReply(IsDone: false, $"{member.Name} did not answer: {(reply as PeerFault)?.Reason}"),
-                    };
-                })
+                            SaveReply { Problem.Length: > 0 } failed when failed != SaveReply.Withdrawn => failed with
+                            {
+                                Problem = $"{member.Name}: {failed.Problem}",
+                            },
+                            SaveReply save => save,
+                            _ => new SaveReply(IsDone: false, $"{member.Name} did not answer: {(reply as PeerFault)?.Reason}"),
+                        };
+                    })
             )
             .ConfigureAwait(false);
     }

@@ -50,8 +50,8 @@ internal sealed class NodeSave(DiskLog log, FileLoader loader, TimeProvider time
         }
     }
 
-    /// <summary>Writes a snapshot with all entries of this node. Returns the problem, or null.</summary>
-    private async Task<string?> SaveAsync()
+    /// <summary>Writes a snapshot with all entries of this node, and leaves the hand-over on. Returns the problem, or null.</summary>
+    public async Task<string?> SaveAsync()
     {
         for (
             var startedAt = time.GetTimestamp();

@@ -103,6 +103,8 @@ internal enum MessageKind : uint
     // StatusFormats
     Status = 104,
     StatusReply = 105,
+    Admin = 106,
+    AdminReply = 107,
 
     // LockFormats
     LockTurn = 112,

@@ -161,6 +161,7 @@ internal static class SampleMessages
         yield return new StatusRequest(EventsAfter: null);
         yield return new StatusRequest(EventsAfter: null, Bytes("product:"));
         yield return new StatusRequest(EventsAfter: 0) { OmitsHotKeys = true };
+        yield return new AdminRequest(AdminRequest.ReadSnapshot, "id", 1L << 40);
     }
 
     public static IEnumerable<PeerReply> Replies()
@@ -208,6 +209,7 @@ internal static class SampleMessages
         yield return new RosterReply(Report);
         yield return new RosterReply(Report with { Forgotten = new(1, 2, 3, ulong.MaxValue) });
         yield return new StatusReply(Bytes("{}"));
+        yield return new AdminReply("why", Bytes("{}"));
     }
 
     public static IEnumerable<PeerRequest> ReleasedRequests()

@@ -4,7 +4,7 @@ using MessagePack;
 
 namespace DistCache.Transport;
 
-/// <summary>The messages with which the dashboard asks a member for its status.</summary>
+/// <summary>The messages with which the dashboard asks a member for its status, and an operator gives it a job.</summary>
 internal static class StatusFormats
 {
     public static readonly MessageFormat[] All =
@@ -45,6 +45,22 @@ internal static class StatusFormats
             MessageKind.StatusReply,
             write: (ref writer, reply) => writer.Value(reply.Json),
             read: (ref reader) => new(Json: reader.ReadValue().ToArray())
+        ),
+        MessageFormat.Request<AdminRequest>(
+            MessageKind.Admin,
+            answeredBy: MessageKind.AdminReply,
+            write: (ref writer, request) => writer.Write(request.Job).Write(request.Subject).Write(request.Position),
+            read: (ref reader) =>
+                new(
+                    Job: reader.ReadText(NodeName.MaximumBytes),
+                    Subject: reader.ReadText(NodeName.MaximumBytes),
+                    Position: reader.ReadInt64()
+                )
+        ),
+        MessageFormat.Reply<AdminReply>(
+            MessageKind.AdminReply,
+            write: (ref writer, reply) => writer.Reason(reply.Problem).Value(reply.Result),
+            read: (ref reader) => new(Problem: reader.ReadReason(), Result: reader.ReadValue().ToArray())
         ),
     ];
 }

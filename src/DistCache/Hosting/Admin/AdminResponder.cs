@@ -1,0 +1,29 @@
+using System.Text.Json;
+using DistCache.Protocol;
+using DistCache.Restart;
+
+namespace DistCache.Hosting;
+
+/// <summary>Does the jobs that a <see cref="DistCacheAdmin"/> sends to this node.</summary>
+/// <param name="cluster">This node's view of the cluster.</param>
+/// <param name="details">Describes this node.</param>
+/// <param name="snapshots">Null if this node has no persistence folder.</param>
+internal sealed class AdminResponder(DistCacheCluster cluster, OwnDetails details, SnapshotSource? snapshots)
+{
+    private static readonly AdminReply NoFolder = new(ClusterSave.NoFolder.Problem);
+
+    public async ValueTask<PeerReply> AnswerAsync(AdminRequest request) =>
+        request.Job switch
+        {
+            AdminRequest.Describe => new AdminReply(
+                "",
+                JsonSerializer.SerializeToUtf8Bytes(await details.ReadAsync().ConfigureAwait(false), DetailsJson.Default.MemberDetails)
+            ),
+            AdminRequest.MayStop => AdminReply.Of(await cluster.IsSafeToStopAsync().ConfigureAwait(false)),
+            AdminRequest.BeginSnapshot => snapshots?.Begin(request.Subject) ?? NoFolder,
+            AdminRequest.PollSnapshot or AdminRequest.ReadSnapshot => snapshots is null
+                ? NoFolder
+                : await snapshots.ContinueAsync(request).ConfigureAwait(false),
+            _ => new AdminReply("It does not know this job. Upgrade it."),
+        };
+}

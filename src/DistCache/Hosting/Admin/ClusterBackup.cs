@@ -1,0 +1,132 @@
+using DistCache.Membership;
+using DistCache.Persistence;
+using DistCache.Protocol;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace DistCache.Hosting;
+
+/// <summary>
+/// One backup: it copies a new snapshot of each server into a new folder. An entry that moves between two servers could be in neither
+/// snapshot, so the cluster must be at rest before the snapshots, and unchanged after them.
+/// </summary>
+internal sealed class ClusterBackup(AdminLink link, ReportReader reports, TimeProvider time, CancellationToken cancellationToken)
+{
+    private const string Moving = "Entries are moving between the servers, so the backup could lack some. Try again when they are at rest.";
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
+
+    private readonly string _id = Guid.NewGuid().ToString("N");
+
+    /// <summary>Returns the path of each server's file. The folder gets its name only when all files are complete.</summary>
+    public async Task<IReadOnlyDictionary<string, string>> WriteAsync(string folder)
+    {
+        if (Path.Exists(folder))
+        {
+            throw new IOException($"{folder} exists already, and a backup overwrites nothing.");
+        }
+
+        var unfinished = $"{folder}.{_id[..8]}{FileNames.Partial}";
+        PrivateFiles.CreateFolder(unfinished);
+        try
+        {
+            var servers = await TakeSnapshotsAsync().ConfigureAwait(false);
+            var files = servers.Select(static (server, i) => (Server: server, Name: $"server-{i + 1}{FileNames.Snapshot}")).ToArray();
+            await Task.WhenAll(files.Select(file => CopyAsync(file.Server, unfinished, file.Name))).ConfigureAwait(false);
+            SyncFolder(unfinished);
+            Directory.Move(unfinished, folder);
+            SyncFolder(Path.GetDirectoryName(folder)!);
+            return files.ToDictionary(static file => file.Server.Name.ToString(), file => Path.Combine(folder, file.Name));
+        }
+        finally
+        {
+            if (Directory.Exists(unfinished))
+            {
+                Directory.Delete(unfinished, recursive: true);
+            }
+        }
+    }
+
+    private async Task<Member[]> TakeSnapshotsAsync()
+    {
+        var servers = await ListServersAtRestAsync().ConfigureAwait(false);
+        await AskAllAsync(AdminRequest.BeginSnapshot).ConfigureAwait(false);
+
+        // A server that has finished is still asked, so that it keeps its file open.
+        while (!(await AskAllAsync(AdminRequest.PollSnapshot).ConfigureAwait(false)).All(static reply => reply.IsYes))
+        {
+            await Task.Delay(PollInterval, time, cancellationToken).ConfigureAwait(false);
+        }
+
+        var after = await ListServersAtRestAsync().ConfigureAwait(false);
+        return after.Select(IdentityOf).SequenceEqual(servers.Select(IdentityOf))
+            ? servers
+            : throw new DistCacheUnavailableException(Moving);
+
+        Task<AdminReply[]> AskAllAsync(string job) =>
+            Task.WhenAll(servers.Select(server => link.DemandAsync(server, new AdminRequest(job, _id), cancellationToken)));
+
+        static NodeIdentity IdentityOf(Member server) => server.Record.Identity;
+    }
+
+    private async Task<Member[]> ListServersAtRestAsync()
+    {
+        var list = await link.ListAsync(cancellationToken).ConfigureAwait(false);
+        Member[] servers = [.. list.LiveServers];
+        var report = await reports
+            .ReadAsync(list with { Members = servers }, AdminLink.ReplyTimeout, cancellationToken)
+            .ConfigureAwait(false);
+        var problem = report.Members.Select(FindProblem).OfType<string>().FirstOrDefault()
+            ?? (
+                servers.Length == 0 ? "No server is alive."
+                : servers.Length != list.SlotMap?.Nodes.Length ? Moving
+                : null
+            );
+        return problem is null ? servers : throw new DistCacheUnavailableException(problem);
+
+        string? FindProblem(MemberReport server) =>
+            server.Problem is not null ? $"{server.Member.NodeName} did not answer: {server.Problem}"
+            : server.Details is null ? AdminLink.TooOld(server.Member.NodeName)
+            : server.ImportingSlots > 0 || server.Member.ShareOfSlots == 0 || server.Details.TableHash != list.SlotMap?.Hash ? Moving
+            : null;
+    }
+
+    private async Task CopyAsync(Member server, string folder, string name)
+    {
+        using (var file = PrivateFiles.Open(Path.Combine(folder, name), FileMode.CreateNew, FileAccess.Write, FileShare.None))
+        {
+            while (await ReadAsync(file.Position).ConfigureAwait(false) is { Result: { IsEmpty: false } piece })
+            {
+                await file.WriteAsync(piece, cancellationToken).ConfigureAwait(false);
+            }
+
+            RandomAccess.FlushToDisk(file.SafeFileHandle);
+        }
+
+        try
+        {
+            // A restore runs the same check.
+            using var disk = new FolderDisk(() => folder, NullLogger.Instance);
+            await new SetCheck(disk, copies: 1, _ => cancellationToken.ThrowIfCancellationRequested())
+                .CheckBackupAsync(name)
+                .ConfigureAwait(false);
+        }
+        catch (Exception exception) when (FileReader.IsDamage(exception))
+        {
+            throw new DistCacheUnavailableException(
+                $"The snapshot of {server.Name} is unreadable: {exception.Message}. Check the disks of both machines, "
+                    + "and take the backup with the release that the servers run."
+            );
+        }
+
+        Task<AdminReply> ReadAsync(long position) =>
+            link.DemandAsync(server, new AdminRequest(AdminRequest.ReadSnapshot, _id, position), cancellationToken);
+    }
+
+    private static void SyncFolder(string folder)
+    {
+        if (!OperatingSystem.IsWindows())
+        {
+            UnixFiles.SyncFolder(folder);
+        }
+    }
+}

@@ -1,0 +1,52 @@
+namespace DistCache;
+
+/// <summary>What the members of a cluster say of themselves. It contains no key, no value, and nothing that derives from a secret.</summary>
+public sealed class ClusterReport
+{
+    internal ClusterReport() { }
+
+    /// <summary>The name of the cluster.</summary>
+    public string ClusterName { get; internal init; } = "";
+
+    /// <summary>All members, ordered by name. Members that have recently died or left are among them.</summary>
+    public IReadOnlyList<MemberReport> Members { get; internal init; } = [];
+
+    /// <summary>How many servers own each entry.</summary>
+    public int Copies { get; internal init; }
+
+    /// <summary>The share of the keys whose owners are all in one zone, from 0 to 1.</summary>
+    public double ShareInOneZone { get; internal init; }
+
+    /// <summary>The seeds that have refused the connection, each with its reason. Such a seed runs with other settings.</summary>
+    public IReadOnlyList<string> RefusingSeeds { get; internal init; } = [];
+}
+
+/// <summary>One member in a <see cref="ClusterReport"/>. The figures are null if the member is gone or has not answered.</summary>
+public sealed class MemberReport
+{
+    internal MemberReport(ClusterMember member) => Member = member;
+
+    /// <summary>The member's name, address and state.</summary>
+    public ClusterMember Member { get; }
+
+    /// <summary>Why a live member has not answered; null if it has answered or is gone.</summary>
+    public string? Problem { get; internal init; }
+
+    /// <summary>The release of its library, such as <c>0.4.0</c>.</summary>
+    public string? Release { get; internal init; }
+
+    /// <summary>The entries that it holds, as a primary or as a replica.</summary>
+    public long? Entries { get; internal init; }
+
+    /// <summary>The memory that its entries and near copies take.</summary>
+    public long? UsedBytes { get; internal init; }
+
+    /// <summary>Its <see cref="MemoryOptions.SizeLimit"/>.</summary>
+    public long? LimitBytes { get; internal init; }
+
+    /// <summary>The number of slots that it owns and has not fetched yet.</summary>
+    public int? ImportingSlots { get; internal init; }
+
+    /// <summary>Its health and settings. They are also null if it runs release 0.3 or earlier.</summary>
+    public MemberDetails? Details { get; internal init; }
+}

@@ -1,0 +1,110 @@
+using DistCache.Entries;
+using DistCache.Hosting;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Restart;
+using Microsoft.Extensions.Configuration;
+
+namespace DistCache;
+
+/// <summary>
+/// An operator's jobs for a whole cluster, as the tool <c>distcache</c> does them. Inject this class in a member whose host has started, or
+/// call <see cref="Connect"/> in a program that is no member.
+/// </summary>
+public sealed class DistCacheAdmin : IDisposable
+{
+    private readonly AdminLink _link;
+    private readonly ReportReader _reports;
+    private readonly HybridClock _clock;
+    private readonly TimeProvider _time;
+    private readonly IDisposable? _connections;
+
+    internal DistCacheAdmin(AdminLink link, string clusterName, HybridClock clock, TimeProvider time, IDisposable? connections = null)
+    {
+        (_link, _clock, _time, _connections) = (link, clock, time, connections);
+        _reports = new ReportReader(link, clusterName);
+    }
+
+    /// <summary>
+    /// Reaches a cluster through its peer ports, without joining it and without opening a port. The first job opens the connections.
+    /// </summary>
+    /// <param name="section">
+    /// A section <c>DistCache</c> with the cluster's name and seeds, and with the secret and the TLS settings of a member.
+    /// </param>
+    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">A setting is wrong, or there are no seeds.</exception>
+    public static DistCacheAdmin Connect(IConfiguration section)
+    {
+        ArgumentNullException.ThrowIfNull(section);
+        return AdminRegistration.CreateForVisitor(section);
+    }
+
+    /// <summary>Asks each live member for its figures, its health and its settings. A member that does not answer is no error.</summary>
+    /// <param name="timeout">How long to wait for each answer of a member: more than zero, and at most a day.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The time-out is out of range.</exception>
+    /// <exception cref="DistCacheUnavailableException">No seed answers.</exception>
+    public async Task<ClusterReport> ReadReportAsync(TimeSpan timeout, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(timeout, TimeSpan.Zero);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(timeout, TimeSpan.FromDays(1));
+        var list = await _link.ListAsync(cancellationToken).ConfigureAwait(false);
+        return await _reports.ReadAsync(list, timeout, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Asks a member for the result of its <see cref="DistCacheCluster.IsSafeToStopAsync"/>.</summary>
+    /// <param name="nodeName">The member's <see cref="ClusterMember.NodeName"/>.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <exception cref="DistCacheUnavailableException">
+    /// No live member has this name, or the member does not answer, or it is a server of release 0.3 or earlier.
+    /// </exception>
+    public async Task<bool> IsSafeToStopAsync(string nodeName, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(nodeName);
+        var list = await _link.ListAsync(cancellationToken).ConfigureAwait(false);
+        var member = list.Members.FirstOrDefault(member => member.IsLive && member.Name.ToString() == nodeName)
+            ?? throw new DistCacheUnavailableException($"No live member has the name \"{nodeName}\".");
+        return member.IsClient
+            || (await _link.DemandAsync(member, new AdminRequest(AdminRequest.MayStop), cancellationToken).ConfigureAwait(false)).IsYes;
+    }
+
+    /// <summary>Prepares a stop of the whole cluster, as <see cref="DistCacheCluster.SaveAsync"/> does.</summary>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>The names of the servers that have saved their entries.</returns>
+    /// <exception cref="DistCacheUnavailableException">A server cannot save its entries, or does not answer.</exception>
+    public async Task<IReadOnlyList<string>> SaveAsync(CancellationToken cancellationToken = default)
+    {
+        Member[] servers = [.. (await _link.ListAsync(cancellationToken).ConfigureAwait(false)).LiveServers];
+
+        // A server takes a save for a repetition unless its number is above that of the last save. Each reply advances this clock.
+        await _reports
+            .ReadAsync(new MemberList(servers, SlotMap: null, []), AdminLink.ReplyTimeout, cancellationToken)
+            .ConfigureAwait(false);
+        var save = new ClusterSave(() => servers, _link.SendAsync, _clock, _time);
+        return await save.SaveAllAsync(cancellationToken).ConfigureAwait(false) is { } problem
+            ? throw new DistCacheUnavailableException($"Not all entries were saved: {problem}")
+            : [.. servers.Select(static server => server.Name.ToString())];
+    }
+
+    /// <summary>
+    /// Copies a new snapshot of each server into a folder on this machine, and verifies the copies. Together they contain each write that
+    /// was acknowledged before the call. Unlike after <see cref="SaveAsync"/>, a node that stops still hands its entries over.
+    /// </summary>
+    /// <param name="folder">A folder that does not exist. It appears only when it is complete, and only this user can read it.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>The path of each file, by the name of its server.</returns>
+    /// <exception cref="DistCacheUnavailableException">
+    /// Entries are moving between servers, or a server cannot save its entries, does not answer, or runs release 0.3 or earlier.
+    /// </exception>
+    /// <exception cref="IOException">The folder exists already, or cannot be written.</exception>
+    /// <exception cref="UnauthorizedAccessException">This user may not create the folder.</exception>
+    public Task<IReadOnlyDictionary<string, string>> BackUpAsync(string folder, CancellationToken cancellationToken = default)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(folder);
+        return new ClusterBackup(_link, _reports, _time, cancellationToken).WriteAsync(
+            Path.TrimEndingDirectorySeparator(Path.GetFullPath(folder))
+        );
+    }
+
+    /// <summary>Closes the connections of <see cref="Connect"/>. It does nothing in a member.</summary>
+    public void Dispose() => _connections?.Dispose();
+}

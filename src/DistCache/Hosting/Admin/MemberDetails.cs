@@ -1,0 +1,49 @@
+using System.Text.Json.Serialization;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace DistCache;
+
+/// <summary>The health and the settings of a member in a <see cref="ClusterReport"/>.</summary>
+public sealed class MemberDetails
+{
+    [JsonConstructor]
+    internal MemberDetails() { }
+
+    /// <summary>The result of its health check.</summary>
+    [JsonInclude]
+    public HealthStatus Health { get; internal set; }
+
+    /// <summary>The description of that result.</summary>
+    [JsonInclude]
+    public string HealthDescription { get; internal set; } = "";
+
+    /// <summary>Its <see cref="ClusterView.TableHash"/>.</summary>
+    [JsonInclude]
+    public ulong TableHash { get; internal set; }
+
+    /// <summary>Its peer port listens on, or is advertised as, an address that is not loopback.</summary>
+    [JsonInclude]
+    public bool IsExposed { get; internal set; }
+
+    /// <summary>Its peer port admits only peers with a secret or a client certificate.</summary>
+    [JsonInclude]
+    public bool RequiresAuthentication { get; internal set; }
+
+    /// <summary>Its peer port refuses clear text.</summary>
+    [JsonInclude]
+    public bool RequiresEncryption { get; internal set; }
+
+    /// <summary>The settings that show an unfinished change of security, such as <c>Cluster.Encryption is Sent</c>.</summary>
+    [JsonInclude]
+    public IReadOnlyList<string> UnfinishedChanges { get; internal set; } = [];
+
+    /// <summary>Why the majority rule grants no locks at present; null if it does, or is off.</summary>
+    [JsonInclude]
+    public string? LockProblem { get; internal set; }
+
+    /// <summary>
+    /// The values in effect of the settings on which members should agree, by names such as <c>Replication.WriteAck</c>.
+    /// </summary>
+    [JsonInclude]
+    public IReadOnlyDictionary<string, string> Settings { get; internal set; } = new Dictionary<string, string>();
+}

@@ -1,0 +1,93 @@
+using System.Text.Json;
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Partitioning;
+using DistCache.Protocol;
+
+namespace DistCache.Hosting;
+
+/// <summary>Asks all live members for their status and their details.</summary>
+internal sealed class ReportReader(AdminLink link, string clusterName)
+{
+    private const string Unreadable = "Its answer has an unknown form.";
+
+    public async Task<ClusterReport> ReadAsync(MemberList list, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        var asked = list.Members.Select(member => AskAsync(member, list.SlotMap, timeout, cancellationToken));
+        return new ClusterReport
+        {
+            ClusterName = clusterName,
+            Members = await Task.WhenAll(asked).ConfigureAwait(false),
+            Copies = list.SlotMap?.OwnerCount ?? 0,
+            ShareInOneZone = list.SlotMap is { } slotMap ? FindShareInOneZone(slotMap) : 0,
+            RefusingSeeds = list.RefusingSeeds,
+        };
+    }
+
+    private async Task<MemberReport> AskAsync(Member member, SlotMap? slotMap, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        var shown = ClusterMember.Of(member, slotMap, link.IsSelf(member));
+        if (!member.IsLive)
+        {
+            return new MemberReport(shown);
+        }
+
+        var reply = await link.SendAsync(member, new StatusRequest(EventsAfter: null), timeout, cancellationToken).ConfigureAwait(false);
+        if (reply is not StatusReply answer || NodeStatus.Parse(answer.Json.Span) is not { } status)
+        {
+            // Only the first release does not know the request.
+            return reply is PeerFault { Kind: FaultKind.Unsupported }
+                ? new MemberReport(shown) { Release = "0.1.0" }
+                : new MemberReport(shown) { Problem = ProblemOf(reply) };
+        }
+
+        var described = status.TakesJobs
+            ? await link.SendAsync(member, new AdminRequest(AdminRequest.Describe), timeout, cancellationToken).ConfigureAwait(false)
+            : null;
+        var details = described is AdminReply json ? Parse(json) : null;
+        return new MemberReport(shown)
+        {
+            Problem = described is not null && details is null ? ProblemOf(described) : null,
+            Release = status.Release,
+            Entries = status.Entries,
+            UsedBytes = status.UsedBytes,
+            LimitBytes = status.LimitBytes,
+            ImportingSlots = status.ImportingSlots,
+            Details = details,
+        };
+    }
+
+    private static string ProblemOf(PeerReply reply) => reply is PeerFault fault ? $"{fault.Reason.TrimEnd('.')}." : Unreadable;
+
+    private static MemberDetails? Parse(AdminReply reply)
+    {
+        try
+        {
+            return JsonSerializer.Deserialize(reply.Result.Span, DetailsJson.Default.MemberDetails);
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
+    }
+
+    private static double FindShareInOneZone(SlotMap slotMap)
+    {
+        return (double)Enumerable.Range(0, Slot.Count).Count(IsInOneZone) / Slot.Count;
+
+        bool IsInOneZone(int number)
+        {
+            var owners = slotMap.Owners(new Slot((ushort)number));
+            foreach (var owner in owners)
+            {
+                if (slotMap.Nodes[owner].Zone != slotMap.Nodes[owners[0]].Zone)
+                {
+                    return false;
+                }
+            }
+
+            return true;
+        }
+    }
+}

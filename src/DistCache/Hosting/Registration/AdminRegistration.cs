@@ -1,0 +1,53 @@
+using DistCache.Protocol;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+
+namespace DistCache.Hosting;
+
+/// <summary>Assembles both sides of an operator's jobs: a <see cref="DistCacheAdmin"/>, and the responder in each node.</summary>
+internal static class AdminRegistration
+{
+    public static void AddResponder(Node node, IServiceProvider services)
+    {
+        var engine = node.Engine;
+        var details = new OwnDetails(
+            node.Options,
+            engine.Topology,
+            () => DistCacheHealthChecksBuilderExtensions.CreateCheck(services),
+            () => null
+        );
+        var snapshots = engine is { Restart: { OwnSave: { } save, DiskLog: { } log }, Seams.Disk: { } disk }
+            ? new SnapshotSource(save, log, disk, engine.Seams.Time, engine.Context.Tasks.Stopping)
+            : null;
+        var responder = new AdminResponder(node.Caches.Cluster, details, snapshots);
+        engine.Router.AddAwaited<AdminRequest>((_, request) => responder.AnswerAsync(request));
+    }
+
+    public static DistCacheAdmin CreateForMember(IServiceProvider services)
+    {
+        var engine = services.GetRequiredService<Node>().Engine;
+        var link = new MemberLink(engine.Context.Routing, engine.Seams.Transport, engine.Router);
+        return new DistCacheAdmin(link, engine.Options.Cluster.Name, engine.Seams.Clock, engine.Seams.Time);
+    }
+
+    /// <summary>Uses the transport of a node that never starts, so a visitor secures its connections exactly as a member does.</summary>
+    public static DistCacheAdmin CreateForVisitor(IConfiguration section)
+    {
+        var services = new ServiceCollection();
+        services.AddDistCache(section);
+
+        // Seeds are valid only beside a port, although this port is never opened.
+        services
+            .AddOptions<DistCacheOptions>()
+            .Configure(static options => (options.Cluster.Listen, options.Cluster.Advertise) = ("127.0.0.1:1", null))
+            .Validate(static options => options.Cluster.Seeds.Count > 0, "Cluster.Seeds is empty; it must name the peer port of a member.");
+        using var provider = services.BuildServiceProvider();
+        var options = provider.GetRequiredService<IOptions<DistCacheOptions>>();
+
+        // Without the name of an application, members with the default cluster name do not take the visitor for a second application.
+        var node = new Node(options, TimeProvider.System, TimeProvider.System, application: "");
+        var (cluster, seams) = (node.Options.Cluster, node.Engine.Seams);
+        return new DistCacheAdmin(new VisitorLink(cluster.Seeds, seams.Transport), cluster.Name, seams.Clock, seams.Time, node);
+    }
+}

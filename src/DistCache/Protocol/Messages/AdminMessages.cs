@@ -1,0 +1,38 @@
+namespace DistCache.Protocol;
+
+/// <summary>Asks a member to do one of an operator's jobs. The sender need not be a member.</summary>
+/// <param name="Job">One of the constants below. It is text, so that a later release can add jobs.</param>
+/// <param name="Subject">The id of a backup or the name of a member, if the job needs one.</param>
+/// <param name="Position">Where <see cref="ReadSnapshot"/> continues.</param>
+internal sealed record AdminRequest(string Job, string Subject = "", long Position = 0) : PeerRequest
+{
+    /// <summary>The result is JSON with the member's health and settings.</summary>
+    public const string Describe = "describe";
+
+    /// <summary>The result says whether the member could stop without a loss of entries.</summary>
+    public const string MayStop = "may-stop";
+
+    /// <summary>Declares that a member is gone for good.</summary>
+    public const string Forget = "forget";
+
+    /// <summary>Begins a snapshot for a backup.</summary>
+    public const string BeginSnapshot = "begin-snapshot";
+
+    /// <summary>The result says whether that snapshot is complete.</summary>
+    public const string PollSnapshot = "poll-snapshot";
+
+    /// <summary>The result is a piece of that snapshot. An empty piece ends the member's part of the backup.</summary>
+    public const string ReadSnapshot = "read-snapshot";
+
+    public override PeerChannel Channel => Job == ReadSnapshot ? PeerChannel.Bulk : PeerChannel.Data;
+}
+
+/// <summary>The reply to an <see cref="AdminRequest"/>.</summary>
+/// <param name="Problem">Why the member has not done the job; empty if it has.</param>
+/// <param name="Result">Depends on the job. The answer to a question is one byte, which is 1 for yes.</param>
+internal sealed record AdminReply(string Problem, ReadOnlyMemory<byte> Result = default) : PeerReply
+{
+    public bool IsYes => Result.Span is [1];
+
+    public static AdminReply Of(bool answer) => new("", (byte[])[answer ? (byte)1 : (byte)0]);
+}
