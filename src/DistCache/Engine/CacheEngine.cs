@@ -31,7 +31,10 @@ internal sealed class CacheEngine : IDisposable
         Membership = new MembershipLink(routing, seams.Time);
         var peerClient = new PeerClient(seams.Transport, time, replication.Timeouts, Membership.ExchangeAsync);
         var pauseDetector = new PauseDetector(routing, departed, time, seams.ActivityTime, replication.Timeouts, tasks);
-        Context = new NodeContext(routing, Memory.Store, peerClient, tasks, seams.Clock, time, replication, logger);
+        Context = new NodeContext(routing, Memory.Store, peerClient, tasks, seams.Clock, time, replication, logger)
+        {
+            IsLocalCache = !seams.MayHavePeers,
+        };
 
         // The parts. The queues of the locks come first, because the leader of atomic operations consults them.
         var (lockWaiters, lockQueues) = LockPart.CreateQueues(Context, seams);

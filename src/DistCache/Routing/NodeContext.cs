@@ -24,4 +24,8 @@ internal sealed record NodeContext(
     TimeProvider Time,
     ReplicationOptions Replication,
     ILogger Logger
-);
+)
+{
+    /// <summary>The node has no port, so it never has a peer.</summary>
+    public bool IsLocalCache { get; init; }
+}

@@ -128,7 +128,18 @@ internal sealed class DataPath
         // Atomic operations.
         var nextEntryWriter = new NextEntryWriter(context, ReplicaWrites, NearDirectory);
         Leader = new ChangeLeader(NewRound, changeQueues, routing, RunningWrites);
-        Changes = new ChangeCoordinator(routing, Leader, Writes, replicaReads, RunningWrites, peerClient, clock, time, replication);
+        Changes = new ChangeCoordinator(
+            routing,
+            Leader,
+            Writes,
+            replicaReads,
+            RunningWrites,
+            peerClient,
+            clock,
+            time,
+            replication,
+            context.IsLocalCache
+        );
         UpdateTurns = new UpdateTurns(time, replication.Timeouts);
 
         ChangeRound NewRound(IReadOnlyList<PendingChange> batch)

@@ -27,9 +27,16 @@ internal sealed class ChangeCoordinator(
     PeerClient peerClient,
     HybridClock clock,
     TimeProvider time,
-    ReplicationOptions options
+    ReplicationOptions options,
+    bool isLocalCache
 )
 {
+    /// <summary>
+    /// The time for the first attempt in a cache without a port. It waits for no other node, so only a pause of the process uses up its
+    /// time, and that is no reason to fail a call.
+    /// </summary>
+    private static readonly TimeSpan LocalTimeout = TimeSpan.FromHours(1);
+
     private static readonly TimeSpan FilesPoll = TimeSpan.FromMilliseconds(100);
 
     /// <inheritdoc cref="RoutingSnapshot.LacksServers"/>
@@ -153,14 +160,14 @@ internal sealed class ChangeCoordinator(
     {
         var startedAt = time.GetTimestamp();
         var search = new CoordinatorSelector(Slot.Of(request.Key.Span), peerClient, stalled: null, time, mayGuess: false);
-        while (true)
+        for (var isFirst = true; ; isFirst = false)
         {
             cancellationToken.ThrowIfCancellationRequested();
             var routing = routingManager.Current;
 
             // Read the clock before the remaining time: a pause between the two then makes the deadline earlier, not later.
             var id = new EntryVersion(clock.Next(), routing.Origin);
-            var left = options.Timeout - time.GetElapsedTime(startedAt);
+            var left = (isFirst && isLocalCache ? LocalTimeout : options.Timeout) - time.GetElapsedTime(startedAt);
             var target = left > TimeSpan.Zero ? search.Find(routing) : null;
 
             // A stopping node leads no changes, so if it is alone, asking again would only delay its stop.

@@ -74,7 +74,8 @@ internal sealed class ChangeRound(
                 return;
             }
 
-            if (context.Time.GetElapsedTime(_startedAt) > context.Replication.Timeouts.ChangeAttempts)
+            // A local cache keeps no time in reserve, because it has no attempts to replace on other nodes.
+            if (!context.IsLocalCache && context.Time.GetElapsedTime(_startedAt) > context.Replication.Timeouts.ChangeAttempts)
             {
                 _isGivenUp = true;
             }
