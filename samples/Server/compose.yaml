@@ -1,4 +1,4 @@
-# Three servers on one host. This file has not been run in a container engine. docs/server.md shows how to create the file .env.
+# Three servers on one host. docs/server.md shows how to create the file .env.
 name: distcache
 
 x-server: &server
@@ -9,6 +9,7 @@ x-server: &server
   # The server takes as long as its hand-over needs. By default Docker would kill it after 10 s.
   stop_grace_period: 5m
   environment:
+    DistCache__Strict: "true"
     DistCache__Cluster__Name: shop
     DistCache__Cluster__Seeds: cache1:7600,cache2:7600,cache3:7600
     DistCache__Cluster__JoinTimeout: 30s

@@ -1,4 +1,4 @@
-# Three servers. This file has not been run in Kubernetes. docs/server.md shows how to create the Secret.
+# Three servers. docs/server.md shows how to create the Secret.
 # Servers and applications use the name of this Service as their seed.
 apiVersion: v1
 kind: Service
@@ -66,6 +66,7 @@ spec:
             - { name: tcp-redis, containerPort: 6379 }
             - { name: http, containerPort: 7680 }
           env:
+            - { name: DistCache__Strict, value: "true" }
             - { name: DistCache__Cluster__Name, value: shop }
             - { name: DistCache__Cluster__Seeds, value: "distcache-peers:7600" }
             - { name: DistCache__Cluster__JoinTimeout, value: 1m }

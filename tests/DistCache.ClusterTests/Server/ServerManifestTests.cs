@@ -9,6 +9,7 @@ namespace DistCache.ClusterTests;
 internal sealed class ServerManifestTests : ServerTest
 {
     private static readonly int[] Hosts = [0, 1, 2];
+    private static readonly string RandomSecret = DistCacheSecrets.Create();
 
     [Test]
     public async Task Servers_WithTheVariablesOfAManifest_KeepTheirEntriesWhenAllRestart(
@@ -28,7 +29,7 @@ internal sealed class ServerManifestTests : ServerTest
 
         async Task<string[]> RedisAsync(string command)
         {
-            (Command, Variables["REDISCLI_AUTH"]) = ([.. network.LauncherOf(0), redisCli], Secret);
+            (Command, Variables["REDISCLI_AUTH"]) = ([.. network.LauncherOf(0), redisCli], RandomSecret);
             return (await RunAsync($"-h {SwitchedNetwork.AddressOf(1)} {command}")).TrimEnd().Split('\n');
         }
     }
@@ -65,7 +66,7 @@ internal sealed class ServerManifestTests : ServerTest
             var (name, value) = (match.Groups[1].Value, match.Groups[2].Value.Trim(' ', '"', '{', '}'));
             Variables[name] = value.Split(':') switch
             {
-                [['$', ..] or "secretKeyRef", ..] => Secret,
+                [['$', ..] or "secretKeyRef", ..] => RandomSecret,
                 ["fieldRef", ..] => $"distcache-{host}",
                 [['/', ..]] => $"volume{host}{value}",
                 [.., var port] when name == "DistCache__Cluster__Seeds" => string.Join(
