@@ -103,8 +103,8 @@ internal enum MessageKind : uint
     // StatusFormats
     Status = 104,
     StatusReply = 105,
-    Admin = 106,
-    AdminReply = 107,
+    Admin = 126,
+    AdminReply = 127,
 
     // LockFormats
     LockTurn = 112,
