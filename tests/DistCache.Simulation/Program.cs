@@ -22,6 +22,7 @@ internal static class Program
         ["blue-green"] = BlueGreenSwarm.Run,
         ["counter"] = Changes.CounterSwarm.Run,
         ["lock"] = Locks.LockSwarm.Run,
+        ["majority"] = Locks.MajoritySwarm.Run,
         ["rate-limit"] = RateLimiting.RateLimitSwarm.Run,
         ["publish"] = MessageScenarios.PublishUnderFaults,
         ["watch"] = MessageScenarios.WatchUnderFaults,

@@ -2,6 +2,7 @@ using DistCache.Caches;
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Guarding;
+using DistCache.Locks;
 using DistCache.Messaging;
 using DistCache.Protocol;
 using DistCache.Replication;
@@ -17,6 +18,7 @@ public sealed class DistCacheCluster
 {
     private readonly NodeContext _context;
     private readonly StartGate _gate;
+    private readonly MajorityRule _majority;
     private readonly SafeShutdownCheck _shutdownCheck;
     private readonly ClusterSave? _save;
     private readonly MessageBus _bus;
@@ -29,6 +31,7 @@ public sealed class DistCacheCluster
     internal DistCacheCluster(
         NodeContext context,
         StartGate gate,
+        LockPart locks,
         RepairPart repair,
         RestartPart restart,
         MessagingPart messaging,
@@ -37,6 +40,7 @@ public sealed class DistCacheCluster
     {
         _context = context;
         _gate = gate;
+        _majority = locks.Majority;
         _shutdownCheck = repair.ShutdownCheck;
         _save = restart.Save;
         _bus = messaging.Bus;
@@ -62,10 +66,49 @@ public sealed class DistCacheCluster
     /// True if all members are alive, have the same slot map and have all entries that they own, and if each slot with entries on this node
     /// has another owner. The result is valid for the moment, and does not cover writes that only their primary has acknowledged.
     /// False if a member does not respond within <see cref="ReplicationOptions.Timeout"/>. Always true on a client.
+    /// With <see cref="ReplicationOptions.MajorityLocks"/> it is also false until the voters have followed a change of the members.
     /// </remarks>
     /// <param name="cancellationToken">Cancels the wait for the other members.</param>
     /// <exception cref="OperationCanceledException">The caller cancelled the check.</exception>
-    public Task<bool> IsSafeToStopAsync(CancellationToken cancellationToken = default) => _shutdownCheck.IsSafeAsync(cancellationToken);
+    public Task<bool> IsSafeToStopAsync(CancellationToken cancellationToken = default) =>
+        _majority.Describe() is { IsChanging: true } ? Task.FromResult(false) : _shutdownCheck.IsSafeAsync(cancellationToken);
+
+    /// <summary>
+    /// Tells the servers that the process of a dead server has ended for good. With <see cref="ReplicationOptions.MajorityLocks"/>,
+    /// renewing locks that have lost their majority resume 30 seconds after each missing server is forgotten or has restarted.
+    /// </summary>
+    /// <remarks>Make sure that the process has ended. If it is only cut off, a lock can get two holders. Works on any member.</remarks>
+    /// <param name="nodeName">The server's <see cref="ClusterMember.NodeName"/>, as the health check names it.</param>
+    /// <param name="cancellationToken">Cancels the wait. The server may be forgotten all the same.</param>
+    /// <returns>False if no voter has this name, so that there was nothing to do.</returns>
+    /// <exception cref="ArgumentException">The name is empty, is too long or has control characters.</exception>
+    /// <exception cref="InvalidOperationException">The server answers, or has not been declared dead yet.</exception>
+    /// <exception cref="DistCacheUnavailableException">A live server did not answer, or this client reaches no server.</exception>
+    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
+    public async Task<bool> ForgetAsync(string nodeName, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(nodeName);
+        if (!NodeName.TryParse(nodeName, out var name))
+        {
+            throw new ArgumentException(
+                $"A node name has 1 to {NodeName.MaximumBytes} bytes of UTF-8 without control characters, unlike these {nodeName.Length} "
+                    + "characters. Pass the name that the health check shows.",
+                nameof(nodeName)
+            );
+        }
+
+        cancellationToken.ThrowIfCancellationRequested();
+        await _gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        try
+        {
+            return await _majority.ForgetAsync(name).WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            // Leave the thread that reads the replies, which the caller's code might block.
+            await _context.Time.Yield();
+        }
+    }
 
     /// <summary>
     /// Makes each node write a snapshot of its entries, for a backup or before a planned stop of the whole cluster. Nodes that stop within

@@ -39,7 +39,7 @@ internal sealed class CacheEngine : IDisposable
         // The parts. The queues of the locks come first, because the leader of atomic operations consults them.
         var (lockWaiters, lockQueues) = LockPart.CreateQueues(Context, seams);
         Data = new DataPath(Context, seams, options.Near, Memory, departed, pauseDetector, lockQueues);
-        Locks = new LockPart(Context, seams, Data, lockWaiters);
+        Locks = new LockPart(Context, seams, Data, lockWaiters, options.HasMajorityLocks);
         Repair = new RepairPart(Context, seams, Data, Membership, pauseDetector);
         Restart = new RestartPart(Context, seams, options, Data.Cleaner);
         Messaging = new MessagingPart(Context, seams, Data, Repair.AbsenceProbe);

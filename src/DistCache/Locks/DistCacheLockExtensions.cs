@@ -11,9 +11,10 @@ public static class DistCacheLockExtensions
     /// Dispose the result to release the lock, and stop working when its <see cref="CacheLock.Lost"/> is cancelled.
     /// </summary>
     /// <remarks>
-    /// If <see cref="ReplicationOptions.MinimumMembers"/> is above half of the nodes, a renewing lock never has two holders whose
-    /// <see cref="CacheLock.Lost"/> is not cancelled. Otherwise both sides of a network partition can hold a lock. If something must not
-    /// happen twice, also check the fencing token <see cref="CacheLock.Token"/> at the resource.
+    /// With <see cref="ReplicationOptions.MajorityLocks"/> and a running majority, or with <see cref="ReplicationOptions.MinimumMembers"/>
+    /// above half of the nodes, a renewing lock never has two holders whose <see cref="CacheLock.Lost"/> is not cancelled. Otherwise both
+    /// sides of a network partition can hold a lock.
+    /// If something must not happen twice, also check the fencing token <see cref="CacheLock.Token"/> at the resource.
     /// </remarks>
     /// <param name="cache">The cache.</param>
     /// <param name="name">The name of the lock, at most 4,095 bytes of UTF-8. A lock and an entry of the same name are independent.</param>

@@ -127,7 +127,9 @@ internal sealed class LockCalls(
 
     public DistCacheUnavailableException FailureOf(Confirmation confirmation) =>
         new(
-            locks.Quorum.FindOutdatedMember() is { } member
+            confirmation == Confirmation.NoMajority ? locks.Quorum.ExplainNoMajority()
+            : confirmation == Confirmation.TooEarly ? MajorityRule.HoldOffProblem
+            : locks.Quorum.FindOutdatedMember() is { } member
                 ? $"The renewing lock was not confirmed by enough nodes (Replication.MinimumMembers): {member.Name} runs an earlier "
                     + "release, which does not know such locks. Finish the upgrade."
             : confirmation == Confirmation.TooFewInformed

@@ -51,6 +51,7 @@ internal sealed class LockLease : ILockLease
     private TimeSpan _duration;
 
     private ITimer? _renewal;
+    private bool _asksWitnesses;
     private bool _isLost;
     private bool _isReleased;
 
@@ -130,6 +131,7 @@ internal sealed class LockLease : ILockLease
         var weakHandle = new WeakReference<CacheLock>(handle);
         lock (_lock)
         {
+            _asksWitnesses = asksWitnesses;
             _duration = ReliedOn * Period;
             _renewal = CreateTimer(new GuardedJob(() => RenewAsync(weakHandle)).Run);
             Set(_end, Left);
@@ -199,7 +201,7 @@ internal sealed class LockLease : ILockLease
             }
 
             var delay = Retries.DelayAfter(retries);
-            if (isUnanswered && delay == Retries.Longest)
+            if (confirmation == Confirmation.NoMajority || (isUnanswered && delay == Retries.Longest))
             {
                 // This node may reach the lock's leader and too few others. A waiter on another node may do better.
                 return false;
@@ -270,6 +272,13 @@ internal sealed class LockLease : ILockLease
             return null;
         }
 
+        if (_asksWitnesses && _quorum.NeedsMajority != (_claim?.NeedsMajority ?? false))
+        {
+            // Otherwise a client could renew for ever a lock of which the voters know nothing.
+            Lose("the servers have changed Replication.MajorityLocks");
+            return null;
+        }
+
         // Noted before the request: if its outcome is unknown, a failed release must be retried for as long as this lease.
         lease = isRenewing && _lease > lease ? _lease : lease;
         _acquire = LockCoordinator.WithLease(_acquire, IsEndless ? Century : lease);
@@ -300,6 +309,12 @@ internal sealed class LockLease : ILockLease
         if (_claim is { } claim && IsHeld())
         {
             var confirmation = await ConfirmAsync(claim, start, isRenewal: true).ConfigureAwait(false);
+            if (confirmation == Confirmation.Held)
+            {
+                Lose("the voters that confirmed it are gone");
+                return null;
+            }
+
             if (confirmation != Confirmation.Confirmed)
             {
                 return _calls.FailureOf(confirmation);

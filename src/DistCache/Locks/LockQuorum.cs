@@ -20,22 +20,35 @@ internal enum Confirmation
 
     /// <summary>Enough members have agreed, but too many of them have only just started.</summary>
     TooFewInformed,
+
+    /// <summary>No quorum of the electorate has voted in time.</summary>
+    NoMajority,
+
+    /// <summary>The electorate is new, and waits until the leases of an earlier one have ended.</summary>
+    TooEarly,
 }
 
 /// <summary>One attempt to become the confirmed holder of a lock, and its renewals.</summary>
 /// <param name="Lock">The hash of the lock's key.</param>
 /// <param name="Holder">A number that no other claim has.</param>
-internal readonly record struct LockClaim(ulong Lock, ulong Holder);
+/// <param name="NeedsMajority">The majority rule applied when the claim was made.</param>
+internal sealed record LockClaim(ulong Lock, ulong Holder, bool NeedsMajority)
+{
+    /// <summary>The lineage of the electorate that was asked to confirm the claim; 0 before that.</summary>
+    public ulong Lineage { get; set; }
+}
 
 /// <summary>
 /// Keeps a renewing lock from having two holders, if <c>MinimumMembers</c> is above half of the nodes. The lock's entry cannot promise
 /// that: all its owners may restart, and in a partial partition two nodes may lead it. So the holder also has its lease recorded by
 /// <c>MinimumMembers</c> members (see <see cref="LockWitness"/>), and relies on the lock only while those records last. Any two such groups
 /// share a member, which refuses the second holder. docs/decisions/0021 has the argument for members that come and go.
+/// If the <see cref="MajorityRule"/> applies, its voters must confirm the holder too.
 /// </summary>
 internal sealed class LockQuorum(
     RoutingManager routingManager,
     LockWitness ownWitness,
+    MajorityRule majority,
     PeerClient peerClient,
     BackgroundTasks tasks,
     HybridClock clock,
@@ -53,7 +66,10 @@ internal sealed class LockQuorum(
     private const double Drift = 1.01;
 
     /// <summary>Whether renewing locks need confirmations.</summary>
-    public bool IsNeeded => MinimumMembers > 1;
+    public bool IsNeeded => MinimumMembers > 1 || NeedsMajority;
+
+    /// <inheritdoc cref="MajorityRule.Applies"/>
+    public bool NeedsMajority => majority.Applies();
 
     /// <summary>So many members run a release without witnesses that the others cannot confirm a lock.</summary>
     public bool LacksUpgradedMembers =>
@@ -77,7 +93,7 @@ internal sealed class LockQuorum(
     {
         Span<byte> moment = stackalloc byte[sizeof(ulong)];
         BinaryPrimitives.WriteUInt64LittleEndian(moment, clock.Next());
-        return new LockClaim(StableHash.Compute(key), StableHash.Compute(moment, routingManager.Current.Origin));
+        return new LockClaim(StableHash.Compute(key), StableHash.Compute(moment, routingManager.Current.Origin), NeedsMajority);
     }
 
     /// <summary>A fencing token above every clock value that this node has seen.</summary>
@@ -88,6 +104,44 @@ internal sealed class LockQuorum(
     /// <param name="duration">For how long from now the holder wants to rely on the lock.</param>
     /// <param name="isRenewal">The holder still relies on an earlier confirmation, so that any member's record counts.</param>
     public async Task<Confirmation> ConfirmAsync(LockClaim claim, TimeSpan duration, bool isRenewal)
+    {
+        var confirmation = NeedsWitnesses(claim)
+            ? await AskWitnessesAsync(claim, duration, isRenewal).ConfigureAwait(false)
+            : Confirmation.Confirmed;
+        return confirmation == Confirmation.Confirmed && claim.NeedsMajority
+            ? await majority.Votes.ConfirmAsync(claim, Drift * duration, isRenewal).ConfigureAwait(false)
+            : confirmation;
+    }
+
+    /// <summary>Tells the members to forget the holder. If too few of them answer, further attempts follow in the background.</summary>
+    public async Task WithdrawAsync(LockClaim claim)
+    {
+        if (!await TryWithdrawAsync().ConfigureAwait(false))
+        {
+            tasks.Retry(nameof(LockQuorum), within: LongestConfirmation, TryWithdrawAsync);
+        }
+
+        async Task<bool> TryWithdrawAsync()
+        {
+            var request = new WitnessRequest(WitnessAction.Withdraw, 0, claim.Lock, claim.Holder, 0);
+            var atVoters = majority.Votes.TryWithdrawAsync(claim);
+            var isDone =
+                !NeedsWitnesses(claim) || IsEnough(await AskAllAsync(routingManager.Current, request, IsEnough).ConfigureAwait(false));
+            return await atVoters.ConfigureAwait(false) && isDone;
+        }
+
+        bool IsEnough(Votes votes) => votes.Accepted >= MinimumMembers;
+    }
+
+    /// <summary>A member that runs a release without witnesses; null if none is known.</summary>
+    public Member? FindOutdatedMember() => routingManager.Current.OtherServers.FirstOrDefault(IsOutdated);
+
+    /// <inheritdoc cref="MajorityRule.ExplainFailure"/>
+    public string ExplainNoMajority() => majority.ExplainFailure();
+
+    private bool NeedsWitnesses(LockClaim claim) => MinimumMembers > 1 || !claim.NeedsMajority;
+
+    private async Task<Confirmation> AskWitnessesAsync(LockClaim claim, TimeSpan duration, bool isRenewal)
     {
         // The routing is read first: each member that counts must have been running when the confirmation began.
         var routing = routingManager.Current;
@@ -108,26 +162,6 @@ internal sealed class LockQuorum(
             : hasClients ? votes.KnowClientHolders >= MinimumMembers
             : votes.Informed >= MinimumMembers || votes.Accepted >= MostNodes(options);
     }
-
-    /// <summary>Tells the members to forget the holder. If too few of them answer, further attempts follow in the background.</summary>
-    public async Task WithdrawAsync(LockClaim claim)
-    {
-        if (!await TryWithdrawAsync().ConfigureAwait(false))
-        {
-            tasks.Retry(nameof(LockQuorum), within: LongestConfirmation, TryWithdrawAsync);
-        }
-
-        async Task<bool> TryWithdrawAsync()
-        {
-            var request = new WitnessRequest(WitnessAction.Withdraw, 0, claim.Lock, claim.Holder, 0);
-            return IsEnough(await AskAllAsync(routingManager.Current, request, IsEnough).ConfigureAwait(false));
-        }
-
-        bool IsEnough(Votes votes) => votes.Accepted >= MinimumMembers;
-    }
-
-    /// <summary>A member that runs a release without witnesses; null if none is known.</summary>
-    public Member? FindOutdatedMember() => routingManager.Current.OtherServers.FirstOrDefault(IsOutdated);
 
     private bool IsOutdated(Member member) => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Witness) == false;
 

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -17,32 +16,17 @@ namespace DistCache.Locks;
 /// </summary>
 internal sealed class LockWitness(
     RoutingManager routingManager,
+    HolderRecords records,
     PeerClient peerClient,
     BackgroundTasks tasks,
     TimeProvider time,
     ReplicationOptions options
 )
 {
-    private const int RecordBytes = (2 * sizeof(ulong)) + sizeof(int);
-    private const int SmallestSweep = 64;
-
-    /// <summary>Enough for the withdrawals of a second on a busy cluster. A forgotten one can only delay a lock.</summary>
-    private const int WithdrawalsPerGeneration = 4_096;
-
     private static readonly PeerFault OtherIncarnation = new(FaultKind.Failed, "The request is for another incarnation of this node.");
 
     private readonly Lock _lock = new();
 
-    /// <summary>The records by the hash of the lock's key. A lock has several only after a failed claim or a lost withdrawal.</summary>
-    private readonly Dictionary<ulong, List<Record>> _records = [];
-
-    /// <summary>
-    /// The holders that have withdrawn most recently, in two generations. A late request or a copy of another member's records may be older
-    /// than the withdrawal, and would block the lock until its record ends.
-    /// </summary>
-    private (HashSet<ulong> Young, HashSet<ulong> Old) _withdrawn = ([], []);
-
-    private int _sweepAt = SmallestSweep;
     private bool _hasCopied;
     private bool _hasCopiedClientHolders;
 
@@ -87,14 +71,19 @@ internal sealed class LockWitness(
 
         lock (_lock)
         {
-            var isAccepted = request.Action != WitnessAction.Claim || !HasOtherHolderLocked(request.Lock, request.Holder);
+            var isAccepted = true;
             if (request.Action == WitnessAction.Withdraw)
             {
-                RemoveLocked(request.Lock, request.Holder);
+                records.Remove(request.Lock, request.Holder);
             }
-            else if (isAccepted || isOwn)
+            else
             {
-                AddLocked(request.Lock, request.Holder, request.Milliseconds);
+                isAccepted = records.TryAdd(request.Lock, request.Holder, request.Milliseconds, request.Action == WitnessAction.Claim);
+            }
+
+            if (!isAccepted && isOwn)
+            {
+                records.TryAdd(request.Lock, request.Holder, request.Milliseconds, isClaim: false);
             }
 
             return new WitnessReply(isAccepted, IsInformed) { KnowsClientHolders = KnowsClientHolders };
@@ -110,21 +99,7 @@ internal sealed class LockWitness(
 
         lock (_lock)
         {
-            SweepLocked();
-            var bytes = new byte[RecordBytes * _records.Values.Sum(static records => records.Count)];
-            var rest = bytes.AsSpan();
-            foreach (var (name, records) in _records)
-            {
-                foreach (var record in records)
-                {
-                    BinaryPrimitives.WriteUInt64LittleEndian(rest, name);
-                    BinaryPrimitives.WriteUInt64LittleEndian(rest[sizeof(ulong)..], record.Holder);
-                    BinaryPrimitives.WriteInt32LittleEndian(rest[(2 * sizeof(ulong))..], MillisecondsLeft(record));
-                    rest = rest[RecordBytes..];
-                }
-            }
-
-            return new WitnessRecordsReply(IsInformed, bytes) { KnowsClientHolders = KnowsClientHolders };
+            return new WitnessRecordsReply(IsInformed, records.Export()) { KnowsClientHolders = KnowsClientHolders };
         }
     }
 
@@ -158,7 +133,7 @@ internal sealed class LockWitness(
             // Merge only if this node gains by it. A copy may have the record of a failed claim, whose withdrawal need not reach this node.
             if (coversClients || (informs && !_hasCopied))
             {
-                copies.ForEach(copy => MergeLocked(copy.Records.Span));
+                copies.ForEach(copy => records.Merge(copy.Records.Span));
                 (_hasCopied, _hasCopiedClientHolders) = (true, coversClients);
             }
         }
@@ -173,72 +148,4 @@ internal sealed class LockWitness(
             return KnowsClientHolders;
         }
     }
-
-    private void MergeLocked(ReadOnlySpan<byte> records)
-    {
-        for (; records.Length >= RecordBytes; records = records[RecordBytes..])
-        {
-            var holder = BinaryPrimitives.ReadUInt64LittleEndian(records[sizeof(ulong)..]);
-            var milliseconds = BinaryPrimitives.ReadInt32LittleEndian(records[(2 * sizeof(ulong))..]);
-            AddLocked(BinaryPrimitives.ReadUInt64LittleEndian(records), holder, milliseconds);
-        }
-    }
-
-    private bool HasOtherHolderLocked(ulong name, ulong holder) =>
-        _records.TryGetValue(name, out var records) && records.Exists(record => record.Holder != holder && MillisecondsLeft(record) > 0);
-
-    /// <summary>Never shortens a record, because requests may arrive out of order.</summary>
-    private void AddLocked(ulong name, ulong holder, int milliseconds)
-    {
-        if (_withdrawn.Young.Contains(holder) || _withdrawn.Old.Contains(holder))
-        {
-            return;
-        }
-
-        if (_records.Count >= _sweepAt)
-        {
-            SweepLocked();
-        }
-
-        var records = _records.GetValueOrDefault(name) ?? (_records[name] = new List<Record>(capacity: 1));
-        records.RemoveAll(record => MillisecondsLeft(record) <= (record.Holder == holder ? milliseconds : 0));
-        if (!records.Exists(record => record.Holder == holder))
-        {
-            records.Add(new Record(holder, time.GetTimestamp(), milliseconds));
-        }
-    }
-
-    private void RemoveLocked(ulong name, ulong holder)
-    {
-        if (_withdrawn.Young.Count >= WithdrawalsPerGeneration)
-        {
-            _withdrawn = ([], _withdrawn.Young);
-        }
-
-        _withdrawn.Young.Add(holder);
-        if (_records.TryGetValue(name, out var records) && records.RemoveAll(record => record.Holder == holder) > 0 && records.Count == 0)
-        {
-            _records.Remove(name);
-        }
-    }
-
-    /// <summary>Removes the records that have ended. It runs when the table has doubled, so its cost for each record is constant.</summary>
-    private void SweepLocked()
-    {
-        foreach (var (name, records) in _records)
-        {
-            records.RemoveAll(record => MillisecondsLeft(record) == 0);
-            if (records.Count == 0)
-            {
-                _records.Remove(name);
-            }
-        }
-
-        _sweepAt = Math.Max(SmallestSweep, 2 * _records.Count);
-    }
-
-    private int MillisecondsLeft(Record record) =>
-        (int)Math.Max(0, Math.Ceiling(record.Milliseconds - time.GetElapsedTime(record.NotedAt).TotalMilliseconds));
-
-    private readonly record struct Record(ulong Holder, long NotedAt, int Milliseconds);
 }

@@ -19,6 +19,9 @@ internal interface IMembership : IPeerHandler, IAsyncDisposable
     /// <summary>Why no other node was found; null if the seeds lead only to this node.</summary>
     string? SeedProblem { get; }
 
+    /// <summary>The seeds as they were last resolved.</summary>
+    SeedList Seeds => new([], IsComplete: true);
+
     /// <summary>Completes when this node has found the cluster, or has given up waiting for it.</summary>
     Task JoinAsync(CancellationToken cancellationToken);
 

@@ -53,4 +53,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node has a disk tier, and answers a <see cref="RoomRequest"/>.</summary>
     DiskTier = 32_768,
+
+    /// <summary>The node has <c>MajorityLocks</c>. If it is a server, it votes; see <see cref="VoteRequest"/>.</summary>
+    Votes = 65_536,
 }

@@ -25,6 +25,8 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// <summary>Owner leases derive from it. Shorter leases would lapse at ordinary scheduling delays.</summary>
     private static readonly TimeSpan ShortestSuspension = TimeSpan.FromSeconds(1);
 
+    private static readonly TimeSpan LongestVoterReply = TimeSpan.FromSeconds(2);
+
     /// <summary>A time-out can be this late on an idle machine.</summary>
     private static readonly TimeSpan TimerResolution = TimeSpan.FromMilliseconds(30);
 
@@ -36,6 +38,9 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// replica can still answer before the caller gives the coordinator up.
     /// </summary>
     public TimeSpan ReplicaReply => Operation / 4;
+
+    /// <summary>How long a node waits for a voter of the majority rule. A longer wait for a silent voter would outlast leases.</summary>
+    public TimeSpan VoterReply => PrimaryReply < LongestVoterReply ? PrimaryReply : LongestVoterReply;
 
     /// <summary>How long a stopped node tries to release a lock. If one member is silent, time remains to ask the next.</summary>
     public TimeSpan LateRelease => 2 * Operation;

@@ -57,4 +57,23 @@ internal static partial class Log
             + "It may stay held until its lease ends. Dispose locks before the host stops, for example in StopAsync."
     )]
     public static partial void LockNotReleased(ILogger logger, long token);
+
+    [LoggerMessage(690, LogLevel.Information, "Renewing locks need a majority of {Count} servers now. {First} breaks a tie.")]
+    public static partial void VotersChanged(ILogger logger, int count, string first);
+
+    [LoggerMessage(691, LogLevel.Warning, "{Problem} Plain reads and writes do not depend on the voters.")]
+    public static partial void LocksRefused(ILogger logger, string problem);
+
+    [LoggerMessage(
+        692,
+        LogLevel.Warning,
+        "This node gives up its voters for renewing locks, because {Reason}. The locks that these voters have confirmed are lost."
+    )]
+    public static partial void VotersAbandoned(ILogger logger, string reason);
+
+    [LoggerMessage(693, LogLevel.Warning, "{Problem} This is expected while the setting is rolled out.")]
+    public static partial void ServersDoNotVote(ILogger logger, string problem);
+
+    [LoggerMessage(694, LogLevel.Information, "An operator has declared the server {Node} gone. Renewing locks no longer wait for it.")]
+    public static partial void VoterForgotten(ILogger logger, string node);
 }

@@ -44,6 +44,7 @@ internal sealed class EngineLifecycle(
         membershipLink.Attach(membership, beforeRequests: StartBackgroundWork);
         await membership.JoinAsync(cancellationToken).ConfigureAwait(false);
         await membershipLink.CatchUpAsync(cancellationToken).ConfigureAwait(false);
+        locks.Majority.Join(membership);
 
         await restart.LoadAsync(cancellationToken).ConfigureAwait(false);
         State.Open();
@@ -70,6 +71,7 @@ internal sealed class EngineLifecycle(
             return;
         }
 
+        locks.Majority.Voter.BeginLeave();
         var handOver = repair.CreateHandOver(options.Cluster, _time);
         var keepsEntries = await restart.LeaveAsync().ConfigureAwait(false);
         await membership.LeaveAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -109,7 +111,7 @@ internal sealed class EngineLifecycle(
                 .WaitAsync(limit < LongestWaitForReleases ? limit : LongestWaitForReleases, _time)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             RefuseCallers();
-            await DrainAsync(limit).ConfigureAwait(false);
+            await Task.WhenAll(DrainAsync(limit), locks.Majority.LeaveAsync(limit)).ConfigureAwait(false);
 
             // Check this only now: callers may have written since the hand-over, while the others stopped as well.
             var isHandedOver =
@@ -155,6 +157,7 @@ internal sealed class EngineLifecycle(
         context.Store.Clear();
         context.Store.Clear();
         data.LoneWriter.Reopen();
+        locks.Majority.GoOnAlone();
         context.Routing.Update(alone);
     }
 

@@ -11,15 +11,22 @@ internal sealed class LockPart
     private readonly NodeContext _context;
     private readonly NodeLocks _locks;
 
-    public LockPart(NodeContext context, EngineSeams seams, DataPath data, LockWaiters waiters)
+    public LockPart(NodeContext context, EngineSeams seams, DataPath data, LockWaiters waiters, bool hasMajorityLocks)
     {
         var (routing, _, peerClient, tasks, clock, time, replication, _) = context;
         _context = context;
         Waiters = waiters;
         Coordinator = new LockCoordinator(routing, data.Changes, data.RunningWrites, tasks, clock);
         var lateRelease = new LateRelease(routing, data.RunningWrites, seams.ConnectAfterStop, clock, time, replication);
-        Witness = new LockWitness(routing, peerClient, tasks, time, replication);
-        Quorum = new LockQuorum(routing, Witness, peerClient, tasks, clock, time, replication);
+        var records = new HolderRecords(time);
+        Majority = new MajorityRule(
+            context,
+            records,
+            seams.Random,
+            votes: hasMajorityLocks && seams.MayHavePeers && !routing.Current.IsClient
+        );
+        Witness = new LockWitness(routing, records, peerClient, tasks, time, replication);
+        Quorum = new LockQuorum(routing, Witness, Majority, peerClient, tasks, clock, time, replication);
         _locks = new NodeLocks(waiters, Coordinator, Quorum, lateRelease, data.Changes, seams.EntriesOutliveProcess);
     }
 
@@ -30,6 +37,8 @@ internal sealed class LockPart
     public LockWitness Witness { get; }
 
     public LockQuorum Quorum { get; }
+
+    public MajorityRule Majority { get; }
 
     /// <summary>Creates the classes that must exist before the data path, on which the rest of this part builds.</summary>
     public static (LockWaiters Waiters, LockQueues Queues) CreateQueues(NodeContext context, EngineSeams seams)
@@ -56,10 +65,15 @@ internal sealed class LockPart
         router.Add<LockTurnRequest>((_, turn) => Waiters.Handle(turn));
         router.Add<WitnessRequest>((_, witness) => Witness.Handle(witness));
         router.Add<WitnessRecordsRequest>((_, records) => Witness.Handle(records));
+        router.Add<VoteRequest>((_, vote) => Majority.Voter.Handle(vote));
+        router.Add<VoterStateRequest>(Majority.Handle);
+        router.Add<ProposeRequest>((_, proposal) => Majority.Voter.Handle(proposal));
+        router.Add<InstallRequest>((_, installation) => Majority.Voter.Handle(installation));
     }
 
     public void Start()
     {
+        Majority.Start();
         if (!_context.Routing.Current.IsClient)
         {
             Witness.Start();

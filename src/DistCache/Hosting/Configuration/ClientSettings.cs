@@ -31,6 +31,7 @@ internal static class ClientSettings
             ("Memory.Eviction", options.Memory.Eviction != defaults.Memory.Eviction),
             ($"Memory.ProtectedPrefixes ({PrefixesForServers(options.Memory)})", options.Memory.ProtectedPrefixes.Count > 0),
             ("Memory.ProtectedShare", options.Memory.ProtectedShare != defaults.Memory.ProtectedShare),
+            ("Replication.MajorityLocks", options.Replication.MajorityLocks is not null),
             ("Replication.MinimumMembers", options.Replication.MinimumMembers != defaults.Replication.MinimumMembers),
             ("Replication.ReplicaCount", options.Replication.ReplicaCount != defaults.Replication.ReplicaCount),
             ("Replication.ReplicaReads", options.Replication.ReplicaReads != defaults.Replication.ReplicaReads),

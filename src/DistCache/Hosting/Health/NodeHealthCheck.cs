@@ -18,6 +18,7 @@ internal sealed class NodeHealthCheck(
     ITopology topology,
     MembershipLink membership,
     RestartPart restart,
+    LockPart locks,
     IPeerTransport transport,
     ImbalanceDetector imbalance,
     NodeLife life,
@@ -81,6 +82,16 @@ internal sealed class NodeHealthCheck(
             {
                 description += $" {diskProblem}";
             }
+        }
+
+        if (
+            life.Phase != NodePhase.Leaving
+            && locks.Majority.Describe() is { } voters
+            && Join(voters.Problem, voters.Warning) is { } lockProblem
+        )
+        {
+            status = status == HealthStatus.Healthy ? HealthStatus.Degraded : status;
+            description += $" {lockProblem}";
         }
 
         var waiting = string.Join(

@@ -288,6 +288,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
                 | PeerFeatures.Roster
                 | PeerFeatures.RateLimits
                 | PeerFeatures.Witness
+                | (Options.HasMajorityLocks ? PeerFeatures.Votes : PeerFeatures.None)
                 | PeerFeatures.Envelopes
                 | PeerFeatures.Clients
                 | PeerFeatures.Patches

@@ -104,7 +104,7 @@ internal sealed class NodeCaches
     public static DistCacheCluster CreateCluster(CacheEngine engine)
     {
         var messages = new MessageCalls(engine.Context, engine.Messaging, engine.Data.SilentClients, engine.Gate, engine.Seams.Time);
-        return new DistCacheCluster(engine.Context, engine.Gate, engine.Repair, engine.Restart, engine.Messaging, messages);
+        return new DistCacheCluster(engine.Context, engine.Gate, engine.Locks, engine.Repair, engine.Restart, engine.Messaging, messages);
     }
 
     /// <summary>Creates the cache in front of a database.</summary>

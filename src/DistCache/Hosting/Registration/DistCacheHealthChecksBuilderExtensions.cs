@@ -53,6 +53,7 @@ public static class DistCacheHealthChecksBuilderExtensions
             engine.Topology,
             engine.Membership,
             engine.Restart,
+            engine.Locks,
             engine.Seams.Transport,
             node.Imbalance,
             services.GetRequiredService<NodeLife>(),

@@ -82,6 +82,8 @@ internal sealed class GossipLoop : IMembership
     /// <summary>Why no other node was found; null if the seeds lead only to this node.</summary>
     public string? SeedProblem => _seedConnector.FindProblem(View.Self.Address);
 
+    public SeedList Seeds => _seedConnector.Seeds;
+
     /// <summary>
     /// Starts the loop. Completes when the first of these is true:
     /// <list type="bullet">

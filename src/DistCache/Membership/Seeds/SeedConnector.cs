@@ -30,6 +30,9 @@ internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogge
     /// <summary>True if the seeds may have changed since the last attempt.</summary>
     public bool HasChanged => seeds.HasChanged;
 
+    /// <summary>The seeds of the last attempt.</summary>
+    public SeedList Seeds => new(_ranges, _isComplete);
+
     /// <summary>
     /// Returns the seeds' addresses, and whether the list is complete. Addresses that led to this node itself are usually left out
     /// (<see cref="RecheckOwnEvery"/>).

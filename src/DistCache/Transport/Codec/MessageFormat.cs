@@ -35,6 +35,7 @@ internal sealed record MessageFormat(
             .. RosterFormats.All,
             .. StatusFormats.All,
             .. LockFormats.All,
+            .. ElectorateFormats.All,
             .. SourceFormats.All,
             .. PatchFormats.All,
             .. ArbiterFormats.All,

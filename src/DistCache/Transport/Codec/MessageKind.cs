@@ -114,6 +114,14 @@ internal enum MessageKind : uint
     WitnessRecords = 116,
     WitnessRecordsReply = 117,
 
+    // ElectorateFormats
+    Vote = 140,
+    VoteReply = 141,
+    VoterState = 142,
+    VoterStateReply = 143,
+    Propose = 144,
+    Install = 146,
+
     // SourceFormats
     FinishWrites = 120,
 

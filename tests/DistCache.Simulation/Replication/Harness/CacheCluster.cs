@@ -68,6 +68,7 @@ internal sealed class CacheCluster : IDisposable
                     _withTier.Add(cache);
                 }
 
+                node.Features = Options.MajorityLocks == true ? node.Features | PeerFeatures.Votes : node.Features & ~PeerFeatures.Votes;
                 composed?.Invoke(node, cache);
                 return cache;
             }
@@ -169,6 +170,14 @@ internal sealed class CacheCluster : IDisposable
                 .ToArray()
                 .Select(owner => Nodes.First(node => node.Name == routing[owner].Name.ToString())),
         ];
+
+    /// <summary>Adds a server that is set up as the first one, and does not start it.</summary>
+    public SimulatedNode AddServer()
+    {
+        var node = Members.Add();
+        (node.Rules, node.Features) = (Nodes[0].Rules, Nodes[0].Features);
+        return node;
+    }
 
     public CacheCluster Form()
     {

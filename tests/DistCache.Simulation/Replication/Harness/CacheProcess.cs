@@ -140,6 +140,9 @@ internal sealed class CacheProcess : IProcess
     /// <summary>It stays a member, but does not tell in time how far it is with its start or a save.</summary>
     public bool IsTooBusyToTell { get; set; }
 
+    /// <summary>Returns the fault with which a request is answered, or null to let the engine answer.</summary>
+    public Func<PeerRequest, PeerFault?>? Intercept { get; set; }
+
     public NodeIdentity Identity => Membership.Identity;
 
     /// <inheritdoc cref="DelayedMembership.Delay"/>
@@ -187,6 +190,11 @@ internal sealed class CacheProcess : IProcess
         if (IsTooBusyToTell && stamped.Request is StartStateRequest or SaveRequest)
         {
             await Task.Delay(2 * StartBarrier.ReplyTimeout, _time, CancellationToken.None);
+        }
+
+        if (Intercept?.Invoke(stamped.Request) is { } fault)
+        {
+            return fault;
         }
 
         var reply =

@@ -27,6 +27,10 @@ internal sealed class DelayedMembership : IMembership
 
     public string? SeedProblem => _process.Loop.SeedProblem;
 
+    public IEnumerable<PeerAddress> RejectingSeeds => _process.Loop.RejectingSeeds;
+
+    public SeedList Seeds => _process.Loop.Seeds;
+
     public Task JoinAsync(CancellationToken cancellationToken) => _process.JoinAsync(cancellationToken);
 
     public Task LeaveAsync(CancellationToken cancellationToken) => _process.Loop.LeaveAsync(cancellationToken);

@@ -53,6 +53,8 @@ internal sealed class MessageKindTests
                 (120, 23),
                 (122, 65),
                 (124, 21),
+                (144, 143),
+                (146, 143),
             ])
         );
 }

@@ -91,6 +91,18 @@ internal static class SampleMessages
         yield return new LockTurnRequest(Bytes("key"), Before: ulong.MaxValue);
         yield return new WitnessRequest(WitnessAction.Withdraw, To: uint.MaxValue, Lock: ulong.MaxValue, Holder: 7, Milliseconds: 30_000);
         yield return new WitnessRecordsRequest(To: uint.MaxValue);
+        yield return new VoteRequest(
+            WitnessAction.Withdraw,
+            To: 1,
+            Lineage: ulong.MaxValue,
+            Number: 3,
+            Lock: 4,
+            Holder: 5,
+            Milliseconds: 6
+        );
+        yield return new VoterStateRequest(Inquiry.Alert, Gone: [1, ulong.MaxValue]);
+        yield return new ProposeRequest(To: 1, Lineage: 2, Number: 3, new Ballot(4, 5), Electorate.Voters);
+        yield return new InstallRequest(To: 1, Electorate, HoldOffMilliseconds: 2, Bytes("twenty bytes of data"));
         yield return new ChangeCopyRequest(Entry, Version, Table, IsTemporary: true);
         yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false) { Holder = uint.MaxValue };
         yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false)
@@ -178,6 +190,19 @@ internal static class SampleMessages
             IsQueued = true,
         };
         yield return new LockTurnReply(Ticket: ulong.MaxValue);
+        yield return new VoteReply(Vote.TooEarly);
+        yield return new VoteReply(Vote.Abstains, Electorate);
+        yield return new VoterState(Electorate.Voters[0])
+        {
+            Electorate = Electorate,
+            Promised = new Ballot(1, 2),
+            Accepted = new Ballot(3, 4),
+            Proposal = [Electorate.Voters[1]],
+            Gone = [5],
+            IsLeaving = true,
+            HoldOffMilliseconds = 6,
+            Records = Bytes("twenty bytes of data"),
+        };
         yield return new WitnessReply(IsAccepted: true, IsInformed: false);
         yield return new WitnessReply(IsAccepted: true, IsInformed: true) { KnowsClientHolders = true };
         yield return new WitnessRecordsReply(IsInformed: true, Bytes("twenty bytes of data")) { KnowsClientHolders = true };
@@ -288,6 +313,8 @@ internal static class SampleMessages
     }
 
     public static ReadOnlyMemory<byte> Bytes(string text) => System.Text.Encoding.UTF8.GetBytes(text);
+
+    private static Electorate Electorate => new(Lineage: 7, Number: 8, [new(9, Identity, Address), new(10, Identity, Address)]);
 
     private static SlotSet Slots()
     {

@@ -1,0 +1,66 @@
+using DistCache.Protocol;
+
+namespace DistCache.Locks;
+
+/// <summary>
+/// Replaces the electorate, by single-decree Paxos among its voters (Lamport, "Paxos Made Simple", 2001). A promise seals the electorate at
+/// its voter and returns the voter's records. So after phase 1 the electorate confirms no more leases, and the proposer has a record of
+/// each lease that it has confirmed. The quorums of two electorates therefore need not overlap.
+/// </summary>
+internal sealed class ElectorateChange(LocalVoter localVoter, HolderRecords records, VoterCalls calls)
+{
+    /// <summary>A proposer that is no voter makes no promise, but must not use a ballot twice either.</summary>
+    private long _lastRound;
+
+    /// <summary>Makes one attempt. Another proposal may win, if a voter has accepted that one before.</summary>
+    public async Task ProposeAsync(Electorate present, IReadOnlyList<Voter> wanted, Survey survey)
+    {
+        _lastRound = 1 + survey.States.Select(static state => state.Promised.Round).Append(_lastRound).Max();
+        var ballot = new Ballot(_lastRound, localVoter.State.Self.Id);
+        if (await RunPhaseAsync(present, ballot, []).ConfigureAwait(false) is not { } promises)
+        {
+            return;
+        }
+
+        Array.ForEach(promises, promise => records.Merge(promise.Records.Span));
+        var voters = promises.MaxBy(static promise => promise.Accepted)!.Proposal is [_, ..] earlier ? earlier : wanted;
+        if (await RunPhaseAsync(present, ballot, voters).ConfigureAwait(false) is not null)
+        {
+            localVoter.Handle(new InstallRequest(ballot.Proposer, present.Next(voters), HoldOffMilliseconds: 0, Records: default));
+            await InstallAsync(voters.Concat(present.Voters.Where(voter => survey.StateOf(voter) is not null))).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Gives other servers this server's electorate.</summary>
+    public async Task InstallAsync(IEnumerable<Voter> receivers)
+    {
+        Voter[] all = [.. receivers.DistinctBy(static voter => voter.Id)];
+        if (all.Length > 0 && localVoter.Read(withRecords: true) is { Electorate: { } electorate } own)
+        {
+            var request = new InstallRequest(To: 0, electorate, own.HoldOffMilliseconds, own.Records);
+            await Task.WhenAll(all.Select(voter => calls.AskAsync(voter.Address, request with { To = voter.Id }))).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Installs another server's electorate here, if this server has none or an earlier one.</summary>
+    public async Task FetchAsync(PeerAddress source)
+    {
+        var reply = await calls.AskAsync(source, new VoterStateRequest(Inquiry.Fetch, [])).ConfigureAwait(false);
+        if (reply is VoterState { Self.Id: not 0, Electorate: { } electorate } state)
+        {
+            localVoter.Handle(new InstallRequest(localVoter.State.Self.Id, electorate, state.HoldOffMilliseconds, state.Records));
+        }
+    }
+
+    /// <summary>Returns the states of a quorum that has agreed; null if there is none.</summary>
+    private async Task<VoterState[]?> RunPhaseAsync(Electorate present, Ballot ballot, IReadOnlyList<Voter> proposal)
+    {
+        var request = new ProposeRequest(To: 0, present.Lineage, present.Number, ballot, proposal);
+        var replies = await calls
+            .AskQuorumAsync(present, voter => request with { To = voter.Id }, static reply => reply is VoterState)
+            .ConfigureAwait(false);
+        return present.HasQuorum(voter => replies.GetValueOrDefault(voter.Id) is VoterState)
+            ? [.. replies.Values.OfType<VoterState>()]
+            : null;
+    }
+}

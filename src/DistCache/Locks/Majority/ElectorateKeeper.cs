@@ -1,0 +1,224 @@
+using DistCache.Diagnostics;
+using DistCache.Guarding;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Locks;
+
+/// <summary>
+/// Makes the electorate follow the members. While the two agree it sends nothing. Otherwise a round surveys the servers, and takes the next
+/// step. Every server may do so, because the first may reach too few others. Each waits by its rank, so that usually only one does.
+/// </summary>
+internal sealed class ElectorateKeeper(
+    NodeContext context,
+    LocalVoter localVoter,
+    VoterCalls calls,
+    ElectorateChange change,
+    Founding founding,
+    Random random
+)
+{
+    /// <summary>How often <see cref="Tick"/> is to be called.</summary>
+    public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The delay for each rank, and between two rounds without progress. A change takes a few round trips.</summary>
+    private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(400);
+
+    private volatile IMembership? _membership;
+    private volatile bool _isWanted;
+    private volatile bool _isReleased;
+    private long _joinedAt;
+    private int _isBusy;
+
+    // Only the running tick uses these fields.
+    private (MembershipView? View, VoterState? State) _agreed;
+    private (Electorate? Electorate, Ballot Promised, bool IsLeaving) _waitsIn;
+    private (long Since, TimeSpan Delay)? _wait;
+    private bool _hasMet;
+
+    /// <summary>This server is leaving, and a quorum has installed an electorate without it.</summary>
+    public bool IsReleased => _isReleased;
+
+    /// <summary>Whether the voters are the servers that should vote.</summary>
+    public bool IsInStep =>
+        localVoter.State is { Electorate: { } electorate, IsSealed: false, IsLeaving: false } state
+        && electorate.Has(state.Self.Id)
+        && electorate
+            .Voters.OrderBy(static voter => voter.Name)
+            .Select(static voter => (voter.Identity, voter.Address))
+            .SequenceEqual(calls.Candidates.Select(static server => (server.Record.Identity, server.Address)));
+
+    public void Join(IMembership membership)
+    {
+        _joinedAt = context.Time.GetTimestamp();
+        _membership = membership;
+        Tick();
+    }
+
+    /// <summary>A caller needs an electorate. A server that is alone founds none before that, as its cluster may still find it.</summary>
+    public void Want()
+    {
+        _isWanted = true;
+        Tick();
+    }
+
+    /// <summary>Begins a round if one is due, and none is running.</summary>
+    public void Tick()
+    {
+        if (_membership is { } membership && Interlocked.Exchange(ref _isBusy, 1) == 0)
+        {
+            TickAsync(membership).Forget();
+        }
+    }
+
+    private async Task TickAsync(IMembership membership)
+    {
+        try
+        {
+            if (!_hasMet && calls.Candidates.Skip(1).Any())
+            {
+                // A newcomer learns of the lineage before its turn, so that it founds none if it is cut off meanwhile.
+                _hasMet = true;
+                var other = calls.Candidates.First(server => server.Name != context.Routing.Members.Self.Name);
+                await change.FetchAsync(other.Address).ConfigureAwait(false);
+            }
+
+            while (IsDue())
+            {
+                var before = localVoter.State;
+                localVoter.ClearDoubts();
+                _wait = (context.Time.GetTimestamp(), Step);
+                await (
+                    before.Electorate is null
+                        ? founding.RunAsync(membership, context.Time.GetElapsedTime(_joinedAt))
+                        : RunRoundAsync(before)
+                ).ConfigureAwait(false);
+                BeginWait(isRetry: ReferenceEquals(before.Electorate, localVoter.State.Electorate));
+            }
+        }
+        catch (Exception exception)
+        {
+            context.Tasks.Failures.Report(nameof(ElectorateKeeper), exception);
+        }
+        finally
+        {
+            Volatile.Write(ref _isBusy, 0);
+        }
+    }
+
+    private bool IsDue()
+    {
+        if (localVoter.IsAlerted)
+        {
+            return true;
+        }
+
+        if (!HasWork())
+        {
+            _wait = null;
+            return false;
+        }
+
+        // Each sign of another server's progress begins the wait again.
+        var state = localVoter.State;
+        if (_wait is null || _waitsIn != (state.Electorate, state.Promised, state.IsLeaving))
+        {
+            BeginWait(isRetry: state.IsSealed || localVoter.IsInDoubt);
+        }
+
+        return _wait is var (since, delay) && context.Time.GetElapsedTime(since) >= delay;
+    }
+
+    private bool HasWork()
+    {
+        var (view, state) = (context.Routing.Members, localVoter.State);
+        if (state.Electorate is null)
+        {
+            return _isWanted || !context.Routing.Current.Others.IsEmpty;
+        }
+
+        if ((ReferenceEquals(view, _agreed.View) && ReferenceEquals(state, _agreed.State)) || IsInStep)
+        {
+            _agreed = (view, state);
+            return localVoter.IsInDoubt;
+        }
+
+        return !_isReleased || state.Electorate.Has(state.Self.Id);
+    }
+
+    private void BeginWait(bool isRetry)
+    {
+        var (self, state) = (context.Routing.Members.Self.Name, localVoter.State);
+        var rank = state.IsLeaving
+            ? random.NextDouble()
+            : calls.Candidates.Count(server => server.State == MemberState.Alive && server.Name.CompareTo(self) < 0);
+        _waitsIn = (state.Electorate, state.Promised, state.IsLeaving);
+        _wait = (context.Time.GetTimestamp(), Step * (rank + (isRetry ? 0.5 + random.NextDouble() : 0)));
+    }
+
+    private async Task RunRoundAsync(VoterState before)
+    {
+        var present = before.Electorate!;
+        var survey = await calls.SurveyAsync(VoterCalls.Read).ConfigureAwait(false);
+        if (!ReferenceEquals(present, localVoter.State.Electorate))
+        {
+            return;
+        }
+
+        if (survey.Latest.FirstOrDefault(state => state.Electorate!.Succeeds(present)) is { } ahead)
+        {
+            await change.FetchAsync(ahead.Self.Address).ConfigureAwait(false);
+            return;
+        }
+
+        localVoter.NoteGone([
+            .. before.KnownVoters.Where(survey.ProvesGone).Select(static voter => voter.Id),
+            .. survey.States.SelectMany(static state => state.Gone),
+        ]);
+        if (survey.IsComplete && FindReasonToAbandon(present, survey) is { } reason)
+        {
+            founding.Abandon(present);
+            Log.VotersAbandoned(context.Logger, reason);
+            var alert = new VoterStateRequest(Inquiry.Alert, localVoter.State.Gone);
+            await Task.WhenAll(survey.StatesIn(present).Select(state => calls.AskAsync(state.Self.Address, alert))).ConfigureAwait(false);
+            return;
+        }
+
+        var behind = survey.States.Where(state => state.Electorate is { } theirs ? present.Succeeds(theirs) : present.Has(state.Self.Id));
+        await change.InstallAsync(behind.Select(static state => state.Self)).ConfigureAwait(false);
+        await ChangeIfNeededAsync(before, survey).ConfigureAwait(false);
+    }
+
+    private string? FindReasonToAbandon(Electorate present, Survey survey)
+    {
+        // A younger lineage that still waits for earlier leases may be about to meet the rest of this lineage, and to yield.
+        var yields = survey.Latest.Any(other =>
+            other.Electorate!.Lineage != present.Lineage
+            && survey.Works(other.Electorate)
+            && (other.Electorate.Lineage < present.Lineage || (!survey.CanWork(present) && other.HoldOffMilliseconds == 0))
+        );
+        return yields ? "it has met servers with voters of their own, so a lock may have had two holders"
+            : survey.IsBeyondRepair(present, localVoter.State.Gone) ? "their majority is gone for good"
+            : null;
+    }
+
+    private async Task ChangeIfNeededAsync(VoterState before, Survey survey)
+    {
+        var present = before.Electorate!;
+        if (before.IsLeaving && !present.Has(before.Self.Id))
+        {
+            _isReleased = present.HasQuorum(voter => survey.StateOf(voter)?.Electorate?.Is(present.Lineage, present.Number) == true);
+            return;
+        }
+
+        // Only a new electorate ends a seal, even if it has the same voters. An attempt without a quorum would only seal more voters.
+        var chosen = survey.ChooseVoters(present, localVoter.State.Gone);
+        var wanted = chosen.Length > 0 && survey.CanWork(present.Next(chosen)) ? chosen : present.Voters;
+        var isNeeded = !wanted.SequenceEqual(present.Voters) || survey.StatesIn(present).Any(static state => state.IsSealed);
+        if (isNeeded && survey.CanWork(present) && localVoter.State.Promised == before.Promised)
+        {
+            await change.ProposeAsync(present, wanted, survey).ConfigureAwait(false);
+        }
+    }
+}

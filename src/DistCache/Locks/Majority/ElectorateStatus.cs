@@ -1,0 +1,17 @@
+namespace DistCache.Locks;
+
+/// <summary>The majority rule as one node sees it.</summary>
+/// <param name="Voters">The names of the voters. The first breaks a tie. Empty before the founding, and on a client.</param>
+/// <param name="Missing">The voters that are not live members.</param>
+/// <param name="NonVoters">The live servers that lack the setting, or run an earlier release.</param>
+/// <param name="IsChanging">The voters have a quorum, and are about to follow a change of the members.</param>
+/// <param name="Problem">Why renewing locks are refused, with the remedy; null if they are not.</param>
+internal sealed record ElectorateStatus(string[] Voters, string[] Missing, string[] NonVoters, bool IsChanging, string? Problem)
+{
+    /// <summary>Why a lock can still get two holders; null if all servers follow the rule.</summary>
+    public string? Warning =>
+        NonVoters.Length == 0
+            ? null
+            : $"Replication.MajorityLocks is off or unknown on {string.Join(", ", NonVoters)}, so a lock can still get a second holder "
+                + "there. Upgrade all servers, and give them the same setting.";
+}

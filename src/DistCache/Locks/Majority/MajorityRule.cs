@@ -1,0 +1,212 @@
+using DistCache.Diagnostics;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Locks;
+
+/// <summary>
+/// <c>Replication.MajorityLocks</c> on one node: says whether the rule applies, starts and stops its classes, and speaks to the operator.
+/// docs/decisions/0039 has the protocol.
+/// </summary>
+internal sealed class MajorityRule
+{
+    public static readonly string HoldOffProblem =
+        $"Renewing locks are refused for up to {LockQuorum.LongestConfirmation.TotalSeconds} s: the servers have chosen new voters, and "
+        + "wait until the leases of the earlier voters have ended.";
+
+    /// <summary>How long a stop waits for the removal from the electorate. It leaves time for several attempts.</summary>
+    private static readonly TimeSpan LongestLeave = TimeSpan.FromSeconds(5);
+
+    private static readonly TimeSpan LeavePoll = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
+    private static readonly PeerFault Starting = new(FaultKind.Failed, "This node is starting.");
+
+    private readonly NodeContext _context;
+    private readonly VoterCalls _calls;
+    private readonly Founding _founding;
+    private readonly ElectorateKeeper _keeper;
+    private volatile bool _applies;
+    private volatile bool _hasStarted;
+    private ElectorateStatus? _reported;
+
+    /// <param name="context">What the classes of the node share.</param>
+    /// <param name="records">The holders that this node has recorded.</param>
+    /// <param name="random">The source of ids and delays.</param>
+    /// <param name="votes">This node is a server with a port and with the setting.</param>
+    public MajorityRule(NodeContext context, HolderRecords records, Random random, bool votes)
+    {
+        (_context, _applies) = (context, votes);
+        Voter = new LocalVoter(context, records, random, votes);
+        _calls = new VoterCalls(context, Voter);
+        var change = new ElectorateChange(Voter, records, _calls);
+        _founding = new Founding(context, Voter, _calls, change, random);
+        _keeper = new ElectorateKeeper(context, Voter, _calls, change, _founding, random);
+        Votes = new MajorityVotes(context, Voter, _calls, _keeper, random);
+    }
+
+    public LocalVoter Voter { get; }
+
+    public MajorityVotes Votes { get; }
+
+    /// <summary>Whether this node's renewing locks need votes. A client follows its servers, and keeps the rule while it has none.</summary>
+    public bool Applies()
+    {
+        if (_context.Routing.Current.IsClient && _calls.LiveServers.Select(_calls.HasSetting).ToList() is [_, ..] settings)
+        {
+            _applies = settings.Contains(true) || (_applies && settings.Contains(null));
+        }
+
+        return _applies;
+    }
+
+    /// <summary>This node has its identity and its address.</summary>
+    public void Start() => _hasStarted = true;
+
+    /// <summary>This node has found its cluster, or has given up waiting for it.</summary>
+    public void Join(IMembership membership)
+    {
+        if (Voter.Votes)
+        {
+            _keeper.Join(membership);
+            _context.Tasks.Repeat(nameof(ElectorateKeeper), ElectorateKeeper.Interval, _keeper.Tick);
+            _context.Tasks.Repeat(nameof(MajorityRule), ReportInterval, LogChanges);
+        }
+    }
+
+    /// <summary>Waits until the other servers have a quorum without this one. Returns at once if they cannot get one.</summary>
+    public async Task LeaveAsync(TimeSpan limit)
+    {
+        Voter.BeginLeave();
+        var startedAt = _context.Time.GetTimestamp();
+        while (IsNeeded() && _context.Time.GetElapsedTime(startedAt) < (limit < LongestLeave ? limit : LongestLeave))
+        {
+            await _context.Time.DelayAsync(LeavePoll, CancellationToken.None).ConfigureAwait(false);
+        }
+
+        bool IsNeeded() =>
+            Voter.State is { Electorate: { } electorate } state
+            && (!_keeper.IsReleased || electorate.Has(state.Self.Id))
+            && electorate.HasQuorum(IsPresent)
+            && _calls.Candidates.Any(server => server.Name != _context.Routing.Members.Self.Name);
+    }
+
+    /// <summary>The stopped node becomes a private cache, whose locks concern no other node.</summary>
+    public void GoOnAlone() => _applies = false;
+
+    public PeerReply Handle(NodeIdentity from, VoterStateRequest request) =>
+        !_hasStarted ? Starting
+        : Voter.Votes ? Voter.Handle(from.Name, request)
+        : Voter.Read() with { Electorate = Votes.Electorate };
+
+    /// <summary>Null if the rule does not apply. Sends nothing.</summary>
+    public ElectorateStatus? Describe()
+    {
+        if (!Applies())
+        {
+            return null;
+        }
+
+        // A client learns of a new electorate only when it takes a lock, so its electorate says nothing about the present.
+        var electorate = Voter.State.Electorate;
+        var voters = electorate?.Voters ?? [];
+        return new ElectorateStatus(
+            NamesOf(voters),
+            NamesOf(voters.Where(voter => !IsPresent(voter))),
+            [.. _calls.LiveServers.Where(server => _calls.HasSetting(server) == false).Select(static server => server.Name.ToString())],
+            IsChanging: electorate?.HasQuorum(IsPresent) == true && !_keeper.IsInStep,
+            FindProblem(electorate)
+        );
+    }
+
+    /// <summary>Why a confirmation has found no majority.</summary>
+    public string ExplainFailure() =>
+        FindProblem(Votes.Electorate)
+        ?? "The renewing lock was not confirmed: no majority of the servers answered in time (Replication.MajorityLocks). "
+            + "If this lasts, read the health check of a server.";
+
+    /// <summary>See <see cref="DistCacheCluster.ForgetAsync"/>.</summary>
+    public async Task<bool> ForgetAsync(NodeName name)
+    {
+        var known = await _calls.SurveyAsync(VoterCalls.Read).ConfigureAwait(false);
+        Voter[] named = [.. known.States.SelectMany(static state => state.KnownVoters).Where(voter => voter.Name == name).Distinct()];
+        var survey = await _calls.SurveyAsync(VoterCalls.Read, named.Select(static voter => voter.Address)).ConfigureAwait(false);
+
+        // A successor with the same name may be running. It is another voter.
+        ulong[] gone = [.. named.Where(voter => survey.StateOf(voter) is null && !IsPresent(voter)).Select(static voter => voter.Id)];
+        if (gone.Length == 0 && (named.Length > 0 || _context.Routing.Members.Find(name) is { IsLive: true }))
+        {
+            throw new InvalidOperationException(
+                $"{name} still answers, or has not been declared dead yet. Only a server whose process has ended can be forgotten. "
+                    + "Stop it, and try again when the members show it as dead."
+            );
+        }
+
+        var told = gone.Length == 0 ? known : await _calls.SurveyAsync(new VoterStateRequest(Inquiry.Alert, gone)).ConfigureAwait(false);
+        if (!told.IsComplete || !_calls.LiveServers.Any())
+        {
+            throw new DistCacheUnavailableException($"{name} may not be forgotten yet, because not all servers have answered. Try again.");
+        }
+
+        if (gone.Length > 0)
+        {
+            Log.VoterForgotten(_context.Logger, name.ToString());
+        }
+
+        return gone.Length > 0;
+    }
+
+    private string? FindProblem(Electorate? electorate)
+    {
+        if (electorate?.HasQuorum(IsPresent) == false)
+        {
+            var state = Voter.State;
+            var missing = NamesOf(
+                electorate.Voters.Concat(state.Proposal).Where(voter => !IsPresent(voter) && !state.Gone.Contains(voter.Id))
+            );
+            return $"Renewing locks are refused: this node sees no majority of the {electorate.Voters.Count} voters "
+                + "(Replication.MajorityLocks)."
+                + (
+                    missing.Length == 0
+                        ? " The missing voters are gone, so the servers choose new ones."
+                        : $" Missing: {string.Join(", ", missing)}. Bring each back, or make sure that its process has ended and run "
+                            + $"\"distcache forget {missing[0]}\" (DistCacheCluster.ForgetAsync)."
+                );
+        }
+
+        return electorate is null && _founding.Obstacle is { } obstacle
+                ? $"Renewing locks are refused: the servers have no voters yet (Replication.MajorityLocks). {obstacle}"
+            : Voter.Read().HoldOffMilliseconds > 0 ? HoldOffProblem
+            : null;
+    }
+
+    private void LogChanges()
+    {
+        if (Describe() is not { } status)
+        {
+            return;
+        }
+
+        (var last, _reported) = (_reported, status);
+        if (status.Voters.Length > 0 && !status.Voters.SequenceEqual(last?.Voters ?? []))
+        {
+            Log.VotersChanged(_context.Logger, status.Voters.Length, status.Voters[0]);
+        }
+
+        if (status.Problem is { } problem && problem != last?.Problem && !Voter.State.IsLeaving)
+        {
+            Log.LocksRefused(_context.Logger, problem);
+        }
+
+        if (status.Warning is { } warning && last?.Warning is null)
+        {
+            Log.ServersDoNotVote(_context.Logger, warning);
+        }
+    }
+
+    private bool IsPresent(Voter voter) =>
+        voter.Id == Voter.State.Self.Id
+        || (_context.Routing.Members.Find(voter.Name) is { IsLive: true } member && member.Record.Identity == voter.Identity);
+
+    private static string[] NamesOf(IEnumerable<Voter> voters) => [.. voters.Select(static voter => voter.Name.ToString()).Distinct()];
+}

@@ -1,0 +1,153 @@
+using DistCache.Guarding;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Locks;
+
+/// <summary>Has the holders on this node confirmed by a quorum of the electorate.</summary>
+internal sealed class MajorityVotes(NodeContext context, LocalVoter localVoter, VoterCalls calls, ElectorateKeeper keeper, Random random)
+{
+    /// <summary>
+    /// The votes of one attempt must arrive within this time, and each record lasts this much longer than its lease. Otherwise a claim
+    /// could pass one voter before the holder's renewal arrives there, and another voter after the holder's last record has ended there.
+    /// It is the same for all nodes, whatever their time-outs are.
+    /// </summary>
+    private static readonly TimeSpan LongestAttempt = TimeSpan.FromSeconds(1);
+
+    private static readonly BackOff Retries = new(TimeSpan.FromMilliseconds(5), TimeSpan.FromMilliseconds(200));
+
+    /// <summary>An electorate that replies have named. Knowing it is enough to ask for votes, but not to vote.</summary>
+    private volatile Electorate? _heardOf;
+
+    /// <summary>The latest electorate that this node knows; null if it knows none.</summary>
+    public Electorate? Electorate
+    {
+        get
+        {
+            var (heardOf, installed) = (_heardOf, localVoter.State.Electorate);
+            return !localVoter.Votes || (installed is not null && heardOf?.Succeeds(installed) == true) ? heardOf : installed;
+        }
+    }
+
+    /// <summary>Asks the voters, and asks again while the electorate changes.</summary>
+    /// <param name="claim">The holder. Its first confirmation binds it to a lineage, because no records pass between lineages.</param>
+    /// <param name="duration">For how long from now the holder wants to rely on the lock, with the allowance for drift.</param>
+    /// <param name="isRenewal">The holder still relies on an earlier confirmation.</param>
+    public async Task<Confirmation> ConfirmAsync(LockClaim claim, TimeSpan duration, bool isRenewal)
+    {
+        var startedAt = context.Time.GetTimestamp();
+        var milliseconds = (int)Math.Ceiling((duration + LongestAttempt).TotalMilliseconds);
+        var request = new VoteRequest(
+            isRenewal ? WitnessAction.Renew : WitnessAction.Claim,
+            0,
+            0,
+            0,
+            claim.Lock,
+            claim.Holder,
+            milliseconds
+        );
+        for (var retries = 0; ; retries++)
+        {
+            var electorate = Electorate;
+            if (electorate is not null)
+            {
+                if (isRenewal && claim.Lineage != electorate.Lineage)
+                {
+                    return Confirmation.Held;
+                }
+
+                claim.Lineage = electorate.Lineage;
+                if (await AskAsync(electorate, request).ConfigureAwait(false) is not Confirmation.NoMajority and var confirmation)
+                {
+                    return confirmation;
+                }
+            }
+
+            if (ReferenceEquals(electorate, Electorate))
+            {
+                await LookForElectorateAsync().ConfigureAwait(false);
+            }
+
+            if (retries > 0 && context.Time.GetElapsedTime(startedAt) >= 2 * calls.Limit)
+            {
+                localVoter.Doubt();
+                return Confirmation.NoMajority;
+            }
+
+            if (ReferenceEquals(electorate, Electorate))
+            {
+                await context.Time.DelayAsync(Retries.DelayAfter(retries), CancellationToken.None).ConfigureAwait(false);
+            }
+        }
+    }
+
+    /// <summary>Tells all servers to forget the holder, since any of them may be about to get a copy of its record.</summary>
+    /// <returns>Whether a quorum has answered.</returns>
+    public async Task<bool> TryWithdrawAsync(LockClaim claim)
+    {
+        if (claim.Lineage == 0 || Electorate is not { } electorate)
+        {
+            return true;
+        }
+
+        var request = new VoteRequest(WitnessAction.Withdraw, 0, 0, 0, claim.Lock, claim.Holder, 0);
+        var servers = calls.LiveServers.Where(server => calls.HasSetting(server) != false).Select(static server => server.Address);
+        foreach (var address in servers.Except(electorate.Voters.Select(static voter => voter.Address)))
+        {
+            calls.AskAsync(address, request).Forget();
+        }
+
+        var replies = await calls.AskQuorumAsync(electorate, _ => request, IsAccepted).ConfigureAwait(false);
+        return electorate.HasQuorum(voter => IsAccepted(replies.GetValueOrDefault(voter.Id)));
+    }
+
+    private async Task<Confirmation> AskAsync(Electorate electorate, VoteRequest request)
+    {
+        var start = Moment.Now(context.Time);
+        request = request with { Lineage = electorate.Lineage, Number = electorate.Number };
+        var replies = await calls.AskQuorumAsync(electorate, voter => request with { To = voter.Id }, IsAccepted).ConfigureAwait(false);
+        if (replies.Values.Select(static reply => (reply as VoteReply)?.Later).MaxBy(static later => later?.Number) is { } latest)
+        {
+            Hear(latest);
+        }
+
+        return start.AgeBy(context.Time) > LongestAttempt ? Confirmation.NoMajority
+            : HasQuorumWith(Vote.Accepted) ? Confirmation.Confirmed
+            : HasQuorumWith(Vote.Held) ? Confirmation.Held
+            : HasQuorumWith(Vote.TooEarly) ? Confirmation.TooEarly
+            : Confirmation.NoMajority;
+
+        bool HasQuorumWith(Vote vote) =>
+            electorate.HasQuorum(voter =>
+                replies.GetValueOrDefault(voter.Id) is VoteReply reply && (reply.Vote == vote || IsAccepted(reply))
+            );
+    }
+
+    /// <summary>A server leaves the search to its keeper. A client asks a server, since all voters that it knows may be gone.</summary>
+    private async Task LookForElectorateAsync()
+    {
+        if (localVoter.Votes)
+        {
+            keeper.Want();
+        }
+        else if (calls.LiveServers.Where(server => calls.HasSetting(server) != false).ToArray() is [_, ..] servers)
+        {
+            var reply = await calls.AskAsync(servers[random.Next(servers.Length)].Address, VoterCalls.Read).ConfigureAwait(false);
+            if (reply is VoterState { Electorate: { } electorate })
+            {
+                Hear(electorate);
+            }
+        }
+    }
+
+    /// <summary>If two callers race, an earlier electorate may stay. That costs one more attempt.</summary>
+    private void Hear(Electorate electorate)
+    {
+        if (_heardOf is not { } known || known.Lineage != electorate.Lineage || electorate.Succeeds(known))
+        {
+            _heardOf = electorate;
+        }
+    }
+
+    private static bool IsAccepted(PeerReply? reply) => reply is VoteReply { Vote: Vote.Accepted };
+}

@@ -1,0 +1,95 @@
+using DistCache.Membership;
+using DistCache.Protocol;
+
+namespace DistCache.Locks;
+
+/// <summary>What the members have said about the electorate, and what follows from it.</summary>
+/// <param name="replies">The reply from each address that was asked.</param>
+/// <param name="view">The members after the last reply.</param>
+internal sealed class Survey(Dictionary<PeerAddress, PeerReply> replies, MembershipView view)
+{
+    private readonly Dictionary<ulong, VoterState> _byId = replies
+        .Values.OfType<VoterState>()
+        .Where(static state => state.Self.Id != 0)
+        .DistinctBy(static state => state.Self.Id)
+        .ToDictionary(static state => state.Self.Id);
+
+    /// <summary>The servers with the setting that have answered.</summary>
+    public IEnumerable<VoterState> States => _byId.Values;
+
+    /// <summary>For each lineage, from the oldest on, a server with its latest electorate.</summary>
+    public IEnumerable<VoterState> Latest =>
+        from state in States
+        where state.Electorate is not null
+        group state by state.Electorate!.Lineage into lineage
+        orderby lineage.Key
+        select lineage.MaxBy(static state => state.Electorate!.Number);
+
+    /// <summary>Whether all live servers have answered.</summary>
+    public bool IsComplete => view.Servers.All(server => !server.IsLive || HasAnswered(server.Address));
+
+    /// <summary>Whether a client has used an electorate, and so may hold a lock.</summary>
+    public bool HasClientWithElectorate => replies.Values.Any(static reply => reply is VoterState { Self.Id: 0, Electorate: not null });
+
+    /// <summary>An earlier release answers that it does not know the request.</summary>
+    public bool HasAnswered(PeerAddress address) =>
+        replies.GetValueOrDefault(address) is VoterState or PeerFault { Kind: FaultKind.Unsupported or FaultKind.Self };
+
+    public VoterState? StateOf(Voter voter) => _byId.GetValueOrDefault(voter.Id);
+
+    public IEnumerable<VoterState> StatesIn(Electorate electorate) =>
+        States.Where(state => state.Electorate?.Is(electorate.Lineage, electorate.Number) == true);
+
+    /// <summary>Whether a quorum has answered, and belongs to the electorate's lineage.</summary>
+    public bool Works(Electorate electorate) => electorate.HasQuorum(voter => StateOf(voter)?.Electorate?.Lineage == electorate.Lineage);
+
+    /// <summary>Whether a quorum has answered, and votes at the latest after an installation.</summary>
+    public bool CanWork(Electorate electorate) => electorate.HasQuorum(voter => StateOf(voter) is { } state && CanVote(state, electorate));
+
+    /// <summary>
+    /// Whether a voter will never vote again: it has left, or a successor has its name and its address. Silence or a refused connection
+    /// proves nothing. Ask only about a voter that was known before the survey, or a late reply of its predecessor would count.
+    /// </summary>
+    public bool ProvesGone(Voter voter)
+    {
+        var member = view.Find(voter.Name);
+        return replies.GetValueOrDefault(voter.Address) switch
+        {
+            VoterState state when state.Self.Name == voter.Name => state.Self.Id != voter.Id,
+            _ when member?.Address != voter.Address => false,
+            PeerFault { Kind: FaultKind.Unsupported } => member.Record.Identity != voter.Identity,
+            _ => member.State == MemberState.Left && member.Record.Identity.Incarnation >= voter.Identity.Incarnation,
+        };
+    }
+
+    /// <summary>Whether the electorate will never have a quorum again, and no silent server can have a successor of it.</summary>
+    public bool IsBeyondRepair(Electorate electorate, IReadOnlyList<ulong> gone) =>
+        !CanWork(electorate)
+        && StatesIn(electorate)
+            .SelectMany(static state => state.KnownVoters)
+            .All(voter => StateOf(voter) is not null || gone.Contains(voter.Id));
+
+    /// <summary>
+    /// The voters that the next electorate should have. It at most doubles the voters that stay, so these remain a quorum if all
+    /// newcomers crash.
+    /// </summary>
+    public Voter[] ChooseVoters(Electorate present, IReadOnlyList<ulong> gone)
+    {
+        Voter[] staying = [.. present.Voters.Where(Stays).Select(voter => StateOf(voter)?.Self ?? voter)];
+        var newcomers = States
+            .Where(state => !present.Has(state.Self.Id) && IsWilling(state) && IsMember(state.Self))
+            .Select(static state => state.Self);
+        return [.. staying, .. newcomers.Take(Math.Max(1, staying.Length))];
+
+        bool Stays(Voter voter) => StateOf(voter) is { } state ? IsWilling(state) : IsMember(voter) && !gone.Contains(voter.Id);
+
+        bool IsWilling(VoterState state) => !state.IsLeaving && CanVote(state, present);
+    }
+
+    /// <summary>Whether the membership has this incarnation as alive or suspect.</summary>
+    public bool IsMember(Voter voter) =>
+        view.Find(voter.Name) is { State: MemberState.Alive or MemberState.Suspect } member && member.Record.Identity == voter.Identity;
+
+    private static bool CanVote(VoterState state, Electorate electorate) =>
+        state.Electorate is null || state.Electorate.Lineage == electorate.Lineage;
+}

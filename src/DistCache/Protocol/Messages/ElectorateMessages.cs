@@ -1,0 +1,113 @@
+namespace DistCache.Protocol;
+
+/// <summary>Asks a voter to record or to forget the holder of a renewing lock.</summary>
+/// <param name="Action">What to do. Every server obeys a withdrawal, whatever the next three fields say.</param>
+/// <param name="To">The id of the voter.</param>
+/// <param name="Lineage">The lineage of the electorate whose votes the sender counts.</param>
+/// <param name="Number">The number of that electorate.</param>
+/// <param name="Lock">The hash of the lock's key.</param>
+/// <param name="Holder">Identifies one claim and its renewals.</param>
+/// <param name="Milliseconds">How long the record lasts, from its arrival.</param>
+internal sealed record VoteRequest(WitnessAction Action, ulong To, ulong Lineage, long Number, ulong Lock, ulong Holder, int Milliseconds)
+    : PeerRequest
+{
+    public override PeerChannel Channel => PeerChannel.Data;
+}
+
+internal enum Vote : byte
+{
+    Accepted,
+
+    /// <summary>The lock has a record of another holder.</summary>
+    Held,
+
+    /// <summary>The server does not vote in that electorate: not yet, no longer, or not at all.</summary>
+    Abstains,
+
+    /// <summary>Leases that an earlier lineage has confirmed may still be running.</summary>
+    TooEarly,
+}
+
+/// <summary>The reply to a <see cref="VoteRequest"/>.</summary>
+/// <param name="Vote">The answer.</param>
+/// <param name="Later">The server's electorate, if it succeeds the electorate of the request.</param>
+internal sealed record VoteReply(Vote Vote, Electorate? Later = null) : PeerReply;
+
+/// <summary>Why a <see cref="VoterStateRequest"/> is sent.</summary>
+internal enum Inquiry : byte
+{
+    /// <summary>The sender only reads the state.</summary>
+    Read,
+
+    /// <summary>The sender also wants the records, to install the receiver's electorate.</summary>
+    Fetch,
+
+    /// <summary>The sender has no electorate, and may found a lineage if the receiver has none either.</summary>
+    Found,
+
+    /// <summary>The receiver is to check its electorate now.</summary>
+    Alert,
+}
+
+/// <summary>Asks a member what it knows of the electorate.</summary>
+/// <param name="Inquiry">Why the sender asks.</param>
+/// <param name="Gone">The ids of voters that will never vote again.</param>
+internal sealed record VoterStateRequest(Inquiry Inquiry, IReadOnlyList<ulong> Gone) : PeerRequest
+{
+    public override PeerChannel Channel => PeerChannel.Data;
+}
+
+/// <summary>One phase of Paxos on the voters of the next electorate. Either phase ends the receiver's votes in the present one.</summary>
+/// <param name="To">The id of the voter.</param>
+/// <param name="Lineage">The lineage of the present electorate.</param>
+/// <param name="Number">The number of the present electorate.</param>
+/// <param name="Ballot">The attempt.</param>
+/// <param name="Voters">The proposal in phase 2. It is empty in phase 1, whose reply has the records.</param>
+internal sealed record ProposeRequest(ulong To, ulong Lineage, long Number, Ballot Ballot, IReadOnlyList<Voter> Voters) : PeerRequest
+{
+    public override PeerChannel Channel => PeerChannel.Data;
+}
+
+/// <summary>Gives a server an electorate that was decided, with the records of all leases of the earlier electorates.</summary>
+/// <param name="To">The id of the receiver.</param>
+/// <param name="Electorate">The electorate.</param>
+/// <param name="HoldOffMilliseconds">For how long the lineage still confirms no holder.</param>
+/// <param name="Records">As in <see cref="WitnessRecordsReply"/>.</param>
+internal sealed record InstallRequest(ulong To, Electorate Electorate, int HoldOffMilliseconds, ReadOnlyMemory<byte> Records) : PeerRequest
+{
+    public override PeerChannel Channel => Records.Length > PeerLimits.InlineBytes ? PeerChannel.Bulk : PeerChannel.Data;
+}
+
+/// <summary>A member's state after a <see cref="VoterStateRequest"/>, a <see cref="ProposeRequest"/> or an installation.</summary>
+/// <param name="Self">The member.</param>
+internal sealed record VoterState(Voter Self) : PeerReply
+{
+    /// <summary>The electorate that the server has installed, or that the client has last used; null if there is none.</summary>
+    public Electorate? Electorate { get; init; }
+
+    /// <summary>The highest attempt that the voter has seen. Any attempt seals the electorate: the voter no longer votes in it.</summary>
+    public Ballot Promised { get; init; }
+
+    /// <summary>The attempt in which the voter has accepted <see cref="Proposal"/>.</summary>
+    public Ballot Accepted { get; init; }
+
+    /// <summary>The voters of the next electorate, if that attempt has succeeded.</summary>
+    public IReadOnlyList<Voter> Proposal { get; init; } = [];
+
+    /// <summary>The ids of voters that will never vote again.</summary>
+    public IReadOnlyList<ulong> Gone { get; init; } = [];
+
+    /// <summary>The server stops, and wants to be no voter.</summary>
+    public bool IsLeaving { get; init; }
+
+    /// <summary>For how long leases of an earlier lineage may still be running.</summary>
+    public int HoldOffMilliseconds { get; init; }
+
+    /// <summary>As in <see cref="WitnessRecordsReply"/>; empty unless the request has asked for them.</summary>
+    public ReadOnlyMemory<byte> Records { get; init; }
+
+    public bool IsSealed => Promised != default;
+
+    /// <summary>The voters of the electorate and of the proposal.</summary>
+    public IEnumerable<Voter> KnownVoters => (Electorate?.Voters ?? []).Concat(Proposal);
+}

@@ -1,0 +1,138 @@
+using DistCache.Protocol;
+
+namespace DistCache.Transport;
+
+/// <summary>The messages of the majority rule for renewing locks.</summary>
+internal static class ElectorateFormats
+{
+    public static readonly MessageFormat[] All =
+    [
+        MessageFormat.Request<VoteRequest>(
+            MessageKind.Vote,
+            answeredBy: MessageKind.VoteReply,
+            write: (ref writer, request) =>
+                writer
+                    .Write((int)request.Action)
+                    .Write(request.To)
+                    .Write(request.Lineage)
+                    .Write(request.Number)
+                    .Write(request.Lock)
+                    .Write(request.Holder)
+                    .Write(request.Milliseconds),
+            read: (ref reader) =>
+                new(
+                    Action: reader.ReadEnum(last: WitnessAction.Withdraw),
+                    To: reader.ReadUInt64(),
+                    Lineage: reader.ReadUInt64(),
+                    Number: reader.ReadInt64(),
+                    Lock: reader.ReadUInt64(),
+                    Holder: reader.ReadUInt64(),
+                    Milliseconds: reader.ReadInt32()
+                )
+        ),
+        MessageFormat.Reply<VoteReply>(
+            MessageKind.VoteReply,
+            write: (ref writer, reply) => writer.Write((int)reply.Vote).WriteElectorate(reply.Later),
+            read: (ref reader) => new(Vote: reader.ReadEnum(last: Vote.TooEarly), Later: reader.ReadElectorate())
+        ),
+        MessageFormat.Request<VoterStateRequest>(
+            MessageKind.VoterState,
+            answeredBy: MessageKind.VoterStateReply,
+            write: (ref writer, request) => writer.Write((int)request.Inquiry).WriteIds(request.Gone),
+            read: (ref reader) => new(Inquiry: reader.ReadEnum(last: Inquiry.Alert), Gone: reader.ReadIds())
+        ),
+        MessageFormat.Reply<VoterState>(
+            MessageKind.VoterStateReply,
+            write: (ref writer, state) =>
+                writer
+                    .WriteVoter(state.Self)
+                    .WriteElectorate(state.Electorate)
+                    .WriteBallot(state.Promised)
+                    .WriteBallot(state.Accepted)
+                    .WriteVoters(state.Proposal)
+                    .WriteIds(state.Gone)
+                    .Write(state.IsLeaving)
+                    .Write(state.HoldOffMilliseconds)
+                    .Value(state.Records),
+            read: (ref reader) =>
+                new(Self: reader.ReadVoter())
+                {
+                    Electorate = reader.ReadElectorate(),
+                    Promised = reader.ReadBallot(),
+                    Accepted = reader.ReadBallot(),
+                    Proposal = reader.ReadVoters(),
+                    Gone = reader.ReadIds(),
+                    IsLeaving = reader.ReadBoolean(),
+                    HoldOffMilliseconds = reader.ReadInt32(),
+                    Records = reader.ReadValue().ToArray(),
+                }
+        ),
+        MessageFormat.Request<ProposeRequest>(
+            MessageKind.Propose,
+            answeredBy: MessageKind.VoterStateReply,
+            write: (ref writer, request) =>
+                writer
+                    .Write(request.To)
+                    .Write(request.Lineage)
+                    .Write(request.Number)
+                    .WriteBallot(request.Ballot)
+                    .WriteVoters(request.Voters),
+            read: (ref reader) =>
+                new(
+                    To: reader.ReadUInt64(),
+                    Lineage: reader.ReadUInt64(),
+                    Number: reader.ReadInt64(),
+                    Ballot: reader.ReadBallot(),
+                    Voters: reader.ReadVoters()
+                )
+        ),
+        MessageFormat.Request<InstallRequest>(
+            MessageKind.Install,
+            answeredBy: MessageKind.VoterStateReply,
+            write: (ref writer, request) =>
+                writer.Write(request.To).WriteElectorate(request.Electorate).Write(request.HoldOffMilliseconds).Value(request.Records),
+            read: (ref reader) =>
+                new(
+                    To: reader.ReadUInt64(),
+                    Electorate: reader.ReadElectorate() ?? throw ProtocolViolationException.Malformed("An electorate without voters."),
+                    HoldOffMilliseconds: reader.ReadInt32(),
+                    Records: reader.ReadValue()
+                )
+        ),
+    ];
+
+    /// <summary>[lineage, number, voters]. Without voters it stands for no electorate.</summary>
+    private static ref BodyWriter WriteElectorate(this ref BodyWriter writer, Electorate? electorate) =>
+        ref writer.Array(3).Write(electorate?.Lineage ?? 0).Write(electorate?.Number ?? 0).WriteVoters(electorate?.Voters ?? []);
+
+    private static Electorate? ReadElectorate(this ref BodyReader reader)
+    {
+        var read = reader.ReadArray(static (ref fields) => new Electorate(fields.ReadUInt64(), fields.ReadInt64(), fields.ReadVoters()));
+        return read.Voters.Count > 0 ? read : null;
+    }
+
+    private static ref BodyWriter WriteVoters(this ref BodyWriter writer, IReadOnlyList<Voter> voters) =>
+        ref writer.List(voters, static (ref writer, voter) => writer.WriteVoter(voter));
+
+    private static IReadOnlyList<Voter> ReadVoters(this ref BodyReader reader) => reader.ReadList(ReadVoter, TransportLimits.MemberRecords);
+
+    /// <summary>[id, identity, address]</summary>
+    private static ref BodyWriter WriteVoter(this ref BodyWriter writer, Voter voter) =>
+        ref writer.Array(3).Write(voter.Id).Write(voter.Identity).Write(voter.Address);
+
+    private static Voter ReadVoter(this ref BodyReader reader) =>
+        reader.ReadArray(static (ref fields) => new Voter(fields.ReadUInt64(), fields.ReadIdentity(), fields.ReadAddress()));
+
+    /// <summary>[round, proposer]</summary>
+    private static ref BodyWriter WriteBallot(this ref BodyWriter writer, Ballot ballot) =>
+        ref writer.Array(2).Write(ballot.Round).Write(ballot.Proposer);
+
+    private static Ballot ReadBallot(this ref BodyReader reader) =>
+        reader.ReadArray(static (ref fields) => new Ballot(fields.ReadInt64(), fields.ReadUInt64()));
+
+    private static ref BodyWriter WriteIds(this ref BodyWriter writer, IReadOnlyList<ulong> ids) =>
+        ref writer.List(ids, static (ref writer, id) => writer.Write(id));
+
+    private static IReadOnlyList<ulong> ReadIds(this ref BodyReader reader) =>
+        reader.ReadList(static (ref reader) => reader.ReadUInt64(), TransportLimits.MemberRecords);
+}

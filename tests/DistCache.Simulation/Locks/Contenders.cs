@@ -1,0 +1,97 @@
+using DistCache.Simulation.Replication;
+
+namespace DistCache.Simulation.Locks;
+
+/// <summary>
+/// Callers that compete for one renewing lock as the runners of a singleton do. They judge the lock only by what an application sees. A
+/// holder that has lost the lock never believes in it again, so two holders can only begin to overlap at an acquisition.
+/// </summary>
+/// <param name="simulation">The run.</param>
+/// <param name="name">The name of the lock.</param>
+/// <param name="lease">The lease of the lock.</param>
+/// <param name="longestTerm">A holder releases the lock at a random time within this; null to keep it until it is lost.</param>
+internal sealed class Contenders(Simulation simulation, string name, TimeSpan lease, TimeSpan? longestTerm = null)
+{
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan Wait = TimeSpan.FromSeconds(10);
+
+    private readonly List<(Life Life, CacheLock Lock)> _holders = [];
+    private long _lastToken;
+
+    /// <summary>Each second holder, and each token that has not risen.</summary>
+    public List<string> Violations { get; } = [];
+
+    /// <summary>The node of each acquisition.</summary>
+    public List<SimulatedNode> Terms { get; } = [];
+
+    public SimulatedNode[] Holders =>
+        [
+            .. _holders
+                .Where(static holder => !holder.Life.IsOver && !holder.Lock.Lost.IsCancellationRequested)
+                .Select(static holder => holder.Life.Node),
+        ];
+
+    /// <summary>Lets the present process of each node compete until it ends.</summary>
+    public Contenders On(params IEnumerable<SimulatedNode> nodes)
+    {
+        foreach (var node in nodes)
+        {
+            simulation.Observe(CompeteAsync(CacheCluster.CacheOf(node), node.Life));
+        }
+
+        return this;
+    }
+
+    private async Task CompeteAsync(CacheProcess process, Life life)
+    {
+        while (!process.HasStopped)
+        {
+            try
+            {
+                await using var held = process.HasStarted ? await process.Caches.Items.TryLockAndRenewAsync(name, Wait, lease) : null;
+                if (held is { Lost.IsCancellationRequested: false })
+                {
+                    await HoldAsync(held, life);
+                }
+            }
+            catch (DistCacheUnavailableException)
+            {
+                // The documented result of a fault.
+            }
+
+            await PauseAsync(life);
+        }
+    }
+
+    private async Task HoldAsync(CacheLock held, Life life)
+    {
+        simulation.Trace.Write(simulation.Elapsed, life.Node.Name, $"holds {name} with token {held.Token}");
+        if (Holders is [var rival, ..])
+        {
+            Violations.Add($"At {simulation.Elapsed} both {life.Node.Name} and {rival.Name} hold {name}.");
+        }
+
+        if (held.Token <= _lastToken)
+        {
+            Violations.Add($"At {simulation.Elapsed} {life.Node.Name} got {name} with the token {held.Token} after {_lastToken}.");
+        }
+
+        _lastToken = held.Token;
+        Terms.Add(life.Node);
+        _holders.Add((life, held));
+        var end = simulation.Elapsed + (longestTerm * simulation.Random.NextDouble()) ?? TimeSpan.MaxValue;
+        while (simulation.Elapsed < end && !held.Lost.IsCancellationRequested)
+        {
+            await PauseAsync(life);
+        }
+
+        _holders.Remove((life, held));
+    }
+
+    private Task PauseAsync(Life life)
+    {
+        var done = new TaskCompletionSource();
+        simulation.Schedule(Pause, life, done.SetResult);
+        return done.Task;
+    }
+}

@@ -1,0 +1,183 @@
+using DistCache.Protocol;
+using DistCache.Simulation.Replication;
+
+namespace DistCache.Simulation.Locks;
+
+/// <summary>The majority rule in splits, after the loss of the majority, and at the start of a cluster.</summary>
+[Category("Slow")]
+internal sealed class MajorityFaultScenarios : MajorityScenario
+{
+    [TestCase(true, 1)]
+    [TestCase(false, 2)]
+    public void Job_InASplitOfTwelveSeconds_RunsTwiceOnlyWithoutTheRule(bool hasRule, int holders)
+    {
+        Form(servers: 3, hasRule: hasRule, leaseSeconds: 3);
+        RunJobOn(Nodes[0]);
+
+        Cluster.Members.Isolate(Nodes[0]);
+        Simulation.Run(12 * Second);
+
+        Assert.That(Job.Holders, Has.Length.EqualTo(holders), Simulation.Describe);
+        Assert.That(Job.Violations, hasRule ? Is.Empty : Is.Not.Empty);
+        foreach (var node in Nodes)
+        {
+            Assert.That(Await(CacheCluster.CacheOf(node).WriteAsync(node.Name, 7)));
+            Assert.That(Await(CacheCluster.CacheOf(node).ReadAsync(node.Name)).Value, Is.EqualTo(7));
+        }
+    }
+
+    [Test]
+    public void Job_InASplitExactlyInHalf_RunsOnTheSideOfTheFirstVoter()
+    {
+        Form(servers: 4);
+        var voters = VotersInOrder();
+        RunJobOn(voters[3]);
+
+        Cluster.Members.Cut(voters[..2], voters[2..]);
+        Simulation.Run(90 * Second);
+
+        ExpectHolder(within: Second, voters[..2]);
+        ExpectRefusal(voters[3], $"Missing: {voters[0].Name}, {voters[1].Name}.");
+        Simulation.Network.Heal();
+        ExpectVoters(Nodes);
+    }
+
+    [Test]
+    public void TwoServers_WhenTheSecondVoterCrashes_GoOn()
+    {
+        Form(servers: 2);
+        var voters = VotersInOrder();
+        RunJobOn(voters[1]);
+
+        voters[1].Crash();
+
+        ExpectHolder(within: 10 * Second, voters[0]);
+    }
+
+    [Test]
+    public void TwoServers_WhenTheFirstVoterCrashes_RefuseLocksUntilItRestartsOrIsForgotten([Values] bool restarts)
+    {
+        Form(servers: 2, clients: 1);
+        var (first, second, client) = (VotersInOrder()[0], VotersInOrder()[1], Nodes[2]);
+        RunJobOn(first);
+        Assert.That(() => Forget(client, first.Name), Throws.InvalidOperationException.With.Message.Contains("still answers"));
+        Assert.That(() => Forget(client, "a\nb"), Throws.ArgumentException);
+        Assert.That(Forget(client, "unknown"), Is.False);
+
+        first.Crash();
+        Simulation.Run(90 * Second);
+        Assert.That(Job.Holders, Is.Empty, "a refused connection proves nothing");
+        ExpectRefusal(second, $"distcache forget {first.Name}");
+        ExpectRefusal(client, $"distcache forget {first.Name}");
+
+        if (restarts)
+        {
+            Start(first);
+        }
+        else
+        {
+            Assert.That(Forget(client, first.Name));
+        }
+
+        Simulation.Run(25 * Second);
+        ExpectRefusal(second, "have chosen new voters");
+        ExpectHolder(within: 10 * Second, Nodes);
+        Assert.That(StatusOf(second).Problem, Is.Null);
+    }
+
+    [Test]
+    public void Client_ThatHoldsALockWhileItsOnlyServerRestarts_GetsNoRival()
+    {
+        Form(servers: 1, clients: 2, leaseSeconds: 30);
+        RunJobOn(Nodes[1]);
+        Assert.That(TryLock(Nodes[2]));
+
+        Nodes[1].Pause();
+        Nodes[0].Crash();
+        Nodes[0].Start();
+
+        ExpectHolder(within: 45 * Second, Nodes[2]);
+    }
+
+    [Test]
+    public void Server_ThatRestartsBehindASplit_FoundsOnlyAfterThirtySecondsAndThenYields()
+    {
+        Form(servers: 3);
+        RunJobOn(Nodes[1]);
+        Cluster.Members.Isolate(Nodes[0]);
+        Nodes[0].Crash();
+        Start(Nodes[0]);
+
+        Simulation.Run(28 * Second);
+        ExpectRefusal(Nodes[0], "A seed or a member is silent");
+        ExpectHolder(within: Second, Nodes[1..]);
+
+        Simulation.RunUntil(() => Job.Holders.Length == 2, 15 * Second, "the documented gap opens");
+        Simulation.Network.Heal();
+        ExpectVoters(Nodes);
+        Simulation.Run(6 * Second);
+        Job.Violations.Clear();
+
+        ExpectHolder(within: 10 * Second, Nodes);
+        Assert.That(Nodes.Select(node => Simulation.Trace.Events.ContainsKey((node.Name, 692))), Is.EqualTo([true, false, false]));
+    }
+
+    [Test]
+    public void Server_ThatWakesUpAfterItWasForgotten_JoinsTheNewVoters()
+    {
+        Form(servers: 3);
+        Nodes[0].Pause();
+        Nodes[1].Crash();
+        Simulation.Run(30 * Second);
+        Assert.That(Forget(Nodes[2], "n0") && Forget(Nodes[2], "n1"));
+        Job.On(Nodes[2]);
+        ExpectHolder(within: 35 * Second, Nodes[2]);
+
+        Nodes[0].Resume();
+
+        ExpectVoters(Nodes[0], Nodes[2]);
+        ExpectOneTerm();
+    }
+
+    [Test]
+    public void Server_ThatASeedRefuses_FoundsNothing()
+    {
+        Form(servers: 1);
+        CacheCluster.CacheOf(Nodes[0]).Intercept = static _ => new PeerFault(FaultKind.Refused, "Another secret.");
+
+        Start(Cluster.AddServer());
+        Simulation.Run(90 * Second);
+
+        ExpectRefusal(Nodes[1], "The seed n0:7600 refuses this node");
+    }
+
+    [Test]
+    public void Server_ThatIsItsOnlySeed_GetsALockAtOnce()
+    {
+        Create(servers: 1);
+        Nodes[0].Start();
+
+        Assert.That(TryLock(Nodes[0]));
+        Assert.That(Simulation.Elapsed, Is.LessThan(Second / 10));
+    }
+
+    [Test]
+    public void MinimumMembers_BesideTheRule_KeepsARestartedServerFromFounding()
+    {
+        Create(servers: 3, minimumMembers: 2);
+        Cluster.Form();
+        RunJobOn(Nodes[0]);
+
+        Cluster.Members.Isolate(Nodes[0]);
+        Nodes[0].Crash();
+        Start(Nodes[0]);
+        Simulation.Run(90 * Second);
+
+        ExpectHolder(within: Second, Nodes[1..]);
+        Assert.That(StatusOf(Nodes[0]).Voters, Is.Empty);
+    }
+
+    private SimulatedNode[] VotersInOrder() => [.. StatusOf(Nodes[0]).Voters.Select(name => Nodes.Single(node => node.Name == name))];
+
+    private bool Forget(SimulatedNode on, string name) => Await(CacheCluster.CacheOf(on).Caches.Cluster.ForgetAsync(name));
+}
