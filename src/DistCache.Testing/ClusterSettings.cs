@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 
@@ -17,7 +16,7 @@ internal sealed class ClusterSettings(Func<IEnumerable<string>> runningAddresses
 
     // The system may give the port of a stopped node to a node of another test. That node rejects this name.
     private readonly string _name = $"test-{Guid.NewGuid():N}";
-    private readonly string _secret = RandomNumberGenerator.GetHexString(32);
+    private readonly string _secret = DistCacheSecrets.Create();
     private readonly Lazy<DirectoryInfo> _folder = new(static () => Directory.CreateTempSubdirectory("distcache-test-"));
 
     public static ClusterMember SelfOf(DistCacheCluster cluster) => cluster.View.Members.First(static member => member.IsSelf);
@@ -57,6 +56,10 @@ internal sealed class ClusterSettings(Func<IEnumerable<string>> runningAddresses
         (cluster.Name, cluster.NodeName, cluster.SharedSecret) = (_name, nodeName, _secret);
         (cluster.Listen, cluster.Advertise) = ("127.0.0.1:0", null);
 
+        // Production may be in the middle of a change of security.
+        (cluster.Authentication, cluster.Encryption) = (null, null);
+        cluster.AcceptedSecrets.Clear();
+
         // The servers that a client uses in production do not run in a test.
         cluster.Role = ClusterRole.Server;
 
@@ -69,7 +72,14 @@ internal sealed class ClusterSettings(Func<IEnumerable<string>> runningAddresses
 
         if (cluster.Tls is { CertificatePath: not null } tls)
         {
-            (tls.CertificatePath, tls.KeyPath, tls.Password, tls.AuthorityPath, tls.PeerName) = (null, null, null, null, null);
+            (tls.CertificatePath, tls.KeyPath, tls.Password, tls.AuthorityPath, tls.PeerName, tls.Stage) = (
+                null,
+                null,
+                null,
+                null,
+                null,
+                null
+            );
         }
 
         if (options.Persistence.Folder is not null)

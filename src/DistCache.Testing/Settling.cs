@@ -1,10 +1,12 @@
 using System.Diagnostics;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace DistCache.Testing;
 
 /// <summary>
 /// Waits until a cluster has settled: each node sees exactly the running nodes, all of them own slots in the same slot map, and each entry
-/// has its copies.
+/// has its copies. A node with a readiness check is also ready.
 /// </summary>
 internal static class Settling
 {
@@ -13,9 +15,9 @@ internal static class Settling
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
-    /// <param name="nodes">The running nodes by their names.</param>
+    /// <param name="nodes">The services of the running nodes by their names.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    public static async Task WaitAsync(IReadOnlyDictionary<string, DistCacheCluster> nodes, CancellationToken cancellationToken)
+    public static async Task WaitAsync(IReadOnlyDictionary<string, IServiceProvider> nodes, CancellationToken cancellationToken)
     {
         var startedAt = Stopwatch.GetTimestamp();
         while (await FindProblemAsync(nodes, cancellationToken).ConfigureAwait(false) is { } problem)
@@ -32,12 +34,13 @@ internal static class Settling
     }
 
     private static async Task<string?> FindProblemAsync(
-        IReadOnlyDictionary<string, DistCacheCluster> nodes,
+        IReadOnlyDictionary<string, IServiceProvider> nodes,
         CancellationToken cancellationToken
     )
     {
-        foreach (var (name, cluster) in nodes)
+        foreach (var (name, services) in nodes)
         {
+            var cluster = services.GetRequiredService<DistCacheCluster>();
             var view = cluster.View;
             ClusterMember[] members =
             [
@@ -55,6 +58,11 @@ internal static class Settling
             {
                 return $"{name} still waits until all entries have their copies";
             }
+
+            if (!await IsReadyAsync(services, cancellationToken).ConfigureAwait(false))
+            {
+                return $"{name} is not ready yet";
+            }
         }
 
         return null;
@@ -62,6 +70,11 @@ internal static class Settling
         bool IsRunningOwner(ClusterMember member) =>
             member is { State: MemberState.Alive, ShareOfSlots: > 0 } && nodes.ContainsKey(member.NodeName);
     }
+
+    private static async Task<bool> IsReadyAsync(IServiceProvider services, CancellationToken cancellationToken) =>
+        services.GetService<HealthCheckService>() is not { } health
+        || await health.CheckHealthAsync(static check => check.Name == "distcache-ready", cancellationToken).ConfigureAwait(false)
+            is { Status: HealthStatus.Healthy };
 
     private static string Describe(ClusterMember member) => $"{member.NodeName} ({member.State}, {member.ShareOfSlots:P0} of the slots)";
 }

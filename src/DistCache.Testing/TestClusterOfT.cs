@@ -130,5 +130,5 @@ public sealed class TestCluster<TApplication> : IAsyncDisposable
     }
 
     private Task SettleAsync(CancellationToken cancellationToken) =>
-        Settling.WaitAsync(Nodes.ToDictionary(static node => node.Name, static node => node.Cluster), cancellationToken);
+        Settling.WaitAsync(Nodes.ToDictionary(static node => node.Name, static node => node.Services), cancellationToken);
 }

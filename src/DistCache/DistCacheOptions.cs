@@ -3,31 +3,6 @@ namespace DistCache;
 /// <summary>The options of a DistCache node. They are validated when the host starts, or at the first use if there is no host.</summary>
 public sealed class DistCacheOptions
 {
-    /// <summary>
-    /// Turns on the settings for production. The node refuses to start with an open port, an unusable folder or a setting that it would
-    /// ignore. <c>Cluster.Encryption</c>, <c>Cluster.ReadinessCheck</c> and <c>Replication.MajorityLocks</c> are on unless they are set.
-    /// Default: false.
-    /// </summary>
-    public bool Strict { get; set; }
-
-    /// <summary>
-    /// The one secret of the application: at least 32 random bytes in Base64 or hexadecimal, as <c>openssl rand -base64 32</c> prints them.
-    /// It must be the same on all instances. <c>Cluster.SharedSecret</c> and <c>DataProtection.Secret</c> derive from it unless they are set.
-    /// </summary>
-    public string? Secret { get; set; }
-
-    /// <summary>
-    /// Further values of <see cref="Secret"/> that are accepted from peers and in cookies, but never used: the next secret before a
-    /// rotation, and the previous secret during a rotation.
-    /// </summary>
-    public IList<string> AcceptedSecrets { get; } = [];
-
-    /// <summary>
-    /// Earlier values of <see cref="Secret"/> whose cookies are still read, but which peers can no longer use. A retired secret can still
-    /// forge cookies, so do not list a secret that has leaked.
-    /// </summary>
-    public IList<string> RetiredSecrets { get; } = [];
-
     /// <summary>Which cluster this node belongs to, and how the nodes find each other.</summary>
     public ClusterOptions Cluster { get; } = new();
 
@@ -52,10 +27,38 @@ public sealed class DistCacheOptions
     /// <summary>The secrets from which <c>AddDistCacheDataProtection</c> derives the keys that protect cookies and tokens.</summary>
     public DistCacheDataProtectionOptions DataProtection { get; } = new();
 
+    /// <summary>
+    /// Turns on the settings for production. The node refuses to start with an open port, an unusable folder or a setting that it would
+    /// ignore. <c>Cluster.Encryption</c>, <c>Cluster.ReadinessCheck</c> and <c>Replication.MajorityLocks</c> are on unless they are set.
+    /// Default: false.
+    /// </summary>
+    public bool Strict { get; set; }
+
+    /// <summary>
+    /// The one secret of the application: at least 32 random bytes in Base64 or hexadecimal, as <c>openssl rand -base64 32</c> prints them.
+    /// It must be the same on all instances. <c>Cluster.SharedSecret</c> and <c>DataProtection.Secret</c> derive from it by default.
+    /// </summary>
+    public string? Secret { get; set; }
+
+    /// <summary>
+    /// Further values of <see cref="Secret"/> that are accepted from peers and in cookies, but never used: the next secret before a
+    /// rotation, and the previous secret during a rotation.
+    /// </summary>
+    public IList<string> AcceptedSecrets { get; } = [];
+
+    /// <summary>
+    /// Earlier values of <see cref="Secret"/> whose cookies are still read, but which peers can no longer use. A retired secret can still
+    /// forge cookies, so do not list a secret that has leaked.
+    /// </summary>
+    public IList<string> RetiredSecrets { get; } = [];
+
     // The two switches that follow Strict unless they are set. PeerSecurity has the secrets and stages that apply.
     internal bool HasMajorityLocks => Replication.MajorityLocks ?? Strict;
 
     internal bool HasReadinessCheck => Cluster.ReadinessCheck ?? Strict;
+
+    // Why Cluster.Listen is null, where the log must tell the causes apart.
+    internal LocalCause? LocalCause { get; set; }
 
     // The application has a HybridCache, whose objects need a part of the memory budget.
     internal bool HasHybridCache { get; set; }
@@ -67,4 +70,20 @@ public sealed class DistCacheOptions
 
     // The paths of configuration sections that other packages of DistCache read, such as DistCache:Redis. They are no unknown keys.
     internal HashSet<string> SectionsOfPackages { get; } = new(StringComparer.OrdinalIgnoreCase);
+}
+
+/// <summary>Why a node has no <see cref="ClusterOptions.Listen"/>.</summary>
+internal enum LocalCause
+{
+    /// <summary>The application has set the option to an empty value.</summary>
+    Chosen,
+
+    /// <summary>A strict node outside of development and tests lacks the option, perhaps because a file is missing.</summary>
+    NoListen,
+
+    /// <summary>A strict node in the environment Development has no secret for the configured cluster.</summary>
+    NoSecret,
+
+    /// <summary>A strict node runs in a test of its web application.</summary>
+    Test,
 }

@@ -41,6 +41,9 @@ internal sealed record NodeStatus(
     /// <summary>The entries that it has evicted for lack of memory since its start; null from a node of release 0.2.</summary>
     public long? Evictions { get; init; }
 
+    /// <summary>What its seeds have said, while its readiness check waits for the cluster to accept it; otherwise null.</summary>
+    public string? Admission { get; init; }
+
     /// <summary>The names of the cluster singletons that run on it; null if none does.</summary>
     public string[]? Singletons { get; init; }
 

@@ -128,6 +128,15 @@ public sealed class ClusterOptions
 
     // The value that the application has given to LeaveTimeout, in code or in its configuration.
     internal TimeSpan? ExplicitLeaveTimeout => LeaveTimeout == UnsetLeaveTimeout ? null : LeaveTimeout;
+
+    // Takes back the options that only a node with a port can use.
+    internal void MakeLocal()
+    {
+        (Listen, Advertise, SeedFinder, Authentication, Encryption, Role) = (null, null, null, null, null, ClusterRole.Server);
+        Seeds.Clear();
+        AcceptedSecrets.Clear();
+        Tls.TurnOff();
+    }
 }
 
 /// <summary>How quickly a member that does not respond is declared dead. Faster detection costs more messages.</summary>

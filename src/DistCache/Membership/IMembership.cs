@@ -16,11 +16,14 @@ internal interface IMembership : IPeerHandler, IAsyncDisposable
     /// <summary>The addresses of the seeds that rejected this node when it last dialled them.</summary>
     IEnumerable<PeerAddress> RejectingSeeds => [];
 
+    /// <summary>The seeds as they were last resolved; null until they have been.</summary>
+    SeedList? Seeds => new SeedList([], IsComplete: true);
+
+    /// <summary>Another member has reached this node at its advertised address.</summary>
+    bool WasReached => true;
+
     /// <summary>Why no other node was found; null if the seeds lead only to this node.</summary>
     string? SeedProblem { get; }
-
-    /// <summary>The seeds as they were last resolved.</summary>
-    SeedList Seeds => new([], IsComplete: true);
 
     /// <summary>Completes when this node has found the cluster, or has given up waiting for it.</summary>
     Task JoinAsync(CancellationToken cancellationToken);

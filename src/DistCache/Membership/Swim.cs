@@ -57,6 +57,8 @@ internal sealed class Swim
 
     public bool HasOthers => _memberTable.LiveOthers.Any();
 
+    public bool WasReached => _memberTable.Reachability.WasSelfReached;
+
     /// <summary>
     /// This node has found other members, and no check of its name or incarnation is running. The others may be as new as this node.
     /// </summary>

@@ -92,4 +92,10 @@ public sealed class TlsOptions
 
     // The authorities given to TrustAuthority.
     internal X509Certificate2Collection GivenAuthorities() => _authorities;
+
+    internal void TurnOff()
+    {
+        (CertificatePath, KeyPath, Password, AuthorityPath, PeerName, Provider, Stage) = (null, null, null, null, null, null, null);
+        _authorities.Clear();
+    }
 }

@@ -16,7 +16,15 @@ internal sealed class ScriptedMembership(MembershipView first, Func<PeerAddress,
 
     public string? SeedProblem => null;
 
-    public void Publish(MembershipView view) => ViewChanged?.Invoke(View = view);
+    public SeedList? Seeds { get; set; } = new([], IsComplete: true);
+
+    public bool WasReached { get; set; } = true;
+
+    public void Publish(MembershipView view)
+    {
+        View = view;
+        ViewChanged?.Invoke(view);
+    }
 
     public void EndJoin() => _joined.SetResult();
 

@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 
@@ -7,7 +8,7 @@ namespace DistCache.Hosting;
 /// <summary>
 /// Reports configuration keys that would be ignored silently. It rejects misspelt and misplaced options, and keys that make an open cluster
 /// look closed. For the others it only logs a warning: they may belong to a newer release, whose configuration must still start this one.
-/// No message contains the value of such a key, which may be a secret.
+/// A strict node rejects them all. No message contains the value of such a key, which may be a secret.
 /// </summary>
 internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> sections, ILoggerFactory? loggers = null)
     : IValidateOptions<DistCacheOptions>
@@ -32,15 +33,17 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
             .DistinctBy(static found => (found.Setting.Source.Path, found.Setting.Source.Value))
             .Select(found => (found.Section, found.Setting, Failure: FindFailure(found.Section, found.Setting, options.Cluster)))
             .ToArray();
-        if (loggers is not null && !Interlocked.Exchange(ref _hasWarned, true))
+        var others = settings.Where(static found => found.Failure is null).Select(static found => (found.Section, found.Setting));
+        List<string> failures = [.. settings.Select(static found => found.Failure).OfType<string>()];
+        if (options.Strict)
         {
-            Warn(
-                new SafeLogger(loggers.CreateLogger("DistCache")),
-                settings.Where(static found => found.Failure is null).Select(static found => (found.Section, found.Setting))
-            );
+            failures.AddRange(IgnoredSettings.AsFailures(logger => Warn(logger, others)));
+        }
+        else if (loggers is not null && !Interlocked.Exchange(ref _hasWarned, true))
+        {
+            Warn(new SafeLogger(loggers.CreateLogger("DistCache")), others);
         }
 
-        List<string> failures = [.. settings.Select(static found => found.Failure).OfType<string>()];
         if (sections.Any(static section => section.IsRootInPlaceOfSection && !section.HasKnownKey))
         {
             failures.Add($"The configuration key DistCache has no effect. {PassTheSection}");
@@ -63,7 +66,7 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
                     && value is { Length: > 0 }
                     && cluster.SharedSecret is null =>
                 $"The configuration key {key} has no effect, so the node would start without a secret. "
-                    + $"Rename the key to {section.KeyOf("Cluster:SharedSecret")}.",
+                    + $"Rename the key to {section.KeyOf("Cluster:SharedSecret")}. Or move it to {section.KeyOf("Secret")}.",
 
             // Release 0.2 did not read this section, so an application may keep settings of its own there, such as KeyPath.
             { Kind: SettingKind.Unknown, Path: "DataProtection" } => null,
@@ -73,11 +76,12 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
         };
     }
 
-    private void Warn(SafeLogger logger, IEnumerable<(ConfiguredSection, Setting)> settings)
+    private void Warn(ILogger logger, IEnumerable<(ConfiguredSection, Setting)> settings)
     {
         List<string> unknown = sections.Any(static section => section.IsRootInPlaceOfSection && section.HasKnownKey)
             ? [$"DistCache ({PassTheSection})"]
             : [];
+        unknown.AddRange(sections.Select(DescribeSkippedSecret).OfType<string>().Distinct());
         foreach (var (section, setting) in settings)
         {
             var (key, value) = (setting.Source.Path, setting.Source.Value ?? "");
@@ -111,6 +115,16 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
             Log.UnknownKeys(logger, string.Join(", ", unknown));
         }
     }
+
+    private static string? DescribeSkippedSecret(ConfiguredSection section) =>
+        section switch
+        {
+            { SkippedSecret: null } => null,
+            { Path: "" } => "Secret (At the root of the configuration it is read only with Strict; pass a section to AddDistCache)",
+            { SkippedSecret: var secret } => $"{section.KeyOf("Secret")} "
+                + $"(Did you mean {section.KeyOf("Cluster:SharedSecret")} or {section.KeyOf("DataProtection:Secret")}?) "
+                + $"({StrongSecret.FindFailure("Secret", secret)})",
+        };
 
     private static string? Suggest(ConfiguredSection section, Setting unknown)
     {

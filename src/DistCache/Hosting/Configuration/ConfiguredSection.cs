@@ -1,4 +1,5 @@
 using System.Reflection;
+using DistCache.Protocol;
 using Microsoft.Extensions.Configuration;
 
 namespace DistCache.Hosting;
@@ -41,14 +42,38 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
     public bool IsRootInPlaceOfSection => Path.Length == 0 && configuration.GetSection("DistCache").GetChildren().Any();
 
     /// <summary>One of the keys at the top is named like a section of options.</summary>
-    public bool HasKnownKey => configuration.GetChildren().Any(static child => OptionKeys.Find("", child.Key) is not null);
+    public bool HasKnownKey =>
+        configuration
+            .GetChildren()
+            .Any(static child => OptionKeys.Find("", child.Key) is { } option && OptionKeys.Sections.ContainsKey(option.Name));
+
+    /// <summary>The value of the key <c>Secret</c> if that key is not read; otherwise null. See <see cref="Reads"/>.</summary>
+    public string? SkippedSecret => Reads("Secret") ? null : configuration["Secret"];
 
     /// <summary>Reads all sections, the options that are set, and the unknown keys.</summary>
-    public IEnumerable<Setting> ReadSettings() =>
+    public IEnumerable<Setting> ReadSettings()
+    {
         // The root of the configuration also contains unrelated keys, such as environment variables.
-        configuration is IConfigurationSection { Path.Length: > 0 } section
+        var settings = configuration is IConfigurationSection { Path.Length: > 0 } section
             ? ReadSection(section, "")
             : ReadKnown(configuration, "");
+        return settings.Where(setting => Reads(setting.Path));
+    }
+
+    /// <summary>
+    /// Whether a key counts as an option. A program for release 0.3 may have a key <c>Secret</c> of its own, and must still start. So
+    /// unless <c>Strict</c> stands beside it, a weak secret is not read, and neither is a key at the root of the whole configuration.
+    /// </summary>
+    public bool Reads(string path)
+    {
+        if (OptionKeys.Sections.ContainsKey(path.Split(':')[0]) || (bool.TryParse(configuration["Strict"], out var isStrict) && isStrict))
+        {
+            return true;
+        }
+
+        var isWeakSecret = path == "Secret" && configuration[path] is { } secret && StrongSecret.Read(secret) is null;
+        return Path.Length > 0 && !isWeakSecret;
+    }
 
     /// <summary>The key in the application's configuration for a path in <see cref="OptionKeys"/>.</summary>
     public string KeyOf(string path) => OptionKeys.Join(Path, path);

@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Protocol;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
@@ -14,15 +15,7 @@ internal sealed class DataProtectionValidator(IHostEnvironment? environment = nu
     /// <summary>32 random bytes have about 30 different values. Fewer than this are a placeholder, such as a row of zeros.</summary>
     private const int MinimumDifferentBytes = 8;
 
-    private const string MakeOne = "Make a secret with: openssl rand -base64 32";
-
     private bool _hasWarned;
-
-    /// <summary>The accepted secrets. One text may list several, as an environment variable does, or none.</summary>
-    public static IEnumerable<string> SplitAccepted(DistCacheDataProtectionOptions options) =>
-        options.AcceptedSecrets.SelectMany(static text =>
-            (text ?? "").Split([',', ';'], StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
-        );
 
     public ValidateOptionsResult Validate(string? name, DistCacheOptions options)
     {
@@ -32,28 +25,28 @@ internal sealed class DataProtectionValidator(IHostEnvironment? environment = nu
         }
 
         var own = options.DataProtection;
-        var (hasSecret, accepted) = (!string.IsNullOrWhiteSpace(own.Secret), SplitAccepted(own).ToArray());
+        var (hasSecret, accepted) = (!string.IsNullOrWhiteSpace(own.Secret), StrongSecret.Split(own.AcceptedSecrets).ToArray());
         if (!own.IsUsed)
         {
-            // This is no error, because a worker may share its configuration with a web application.
             var isSet = hasSecret || accepted.Length > 0 || own.StoredKeyRing != StoredKeyRing.None;
-            if (isSet && loggers is not null && !Interlocked.Exchange(ref _hasWarned, true))
-            {
-                var logger = new SafeLogger(loggers.CreateLogger("DistCache"));
-                Log.WebSettingUnused(logger, "The section DataProtection", "the application does not call AddDistCacheDataProtection");
-            }
-
-            return ValidateOptionsResult.Success;
+            return isSet ? ReportUnused("The section DataProtection", options)
+                : StrongSecret.Split(options.RetiredSecrets).Any() ? ReportUnused("RetiredSecrets", options)
+                : ValidateOptionsResult.Success;
         }
 
-        var mayLackSecret = accepted.Length == 0 && (environment?.IsDevelopment() == true || BuildTool.Name is not null);
+        var mayLackSecret =
+            options.Secret is not null
+            || (!CookieSecrets.Accepted(options).Any() && (environment?.IsDevelopment() == true || BuildTool.Name is not null));
         string?[] failures =
         [
-            hasSecret ? Check("DataProtection.Secret", own.Secret!, options.Cluster)
+            hasSecret ? Check("DataProtection.Secret", own.Secret!, options)
             : mayLackSecret ? null
+            : options.Strict
+                ? "Secret is not set; AddDistCacheDataProtection needs it. Give all instances the same secret, "
+                    + $"for example in the environment variable DistCache__Secret. {StrongSecret.MakeOne}"
             : "DataProtection.Secret is not set; AddDistCacheDataProtection needs it. Give all instances the same secret, "
-                + $"for example in the environment variable DistCache__DataProtection__Secret. {MakeOne}",
-            .. accepted.Select((secret, index) => Check($"DataProtection.AcceptedSecrets[{index}]", secret, options.Cluster)),
+                + $"for example in the environment variable DistCache__DataProtection__Secret. {StrongSecret.MakeOne}",
+            .. accepted.Select((secret, index) => Check($"DataProtection.AcceptedSecrets[{index}]", secret, options)),
             Enum.IsDefined(own.StoredKeyRing)
                 ? null
                 : $"DataProtection.StoredKeyRing is {own.StoredKeyRing}; it must be None, Use or Accept.",
@@ -61,28 +54,46 @@ internal sealed class DataProtectionValidator(IHostEnvironment? environment = nu
         return failures.OfType<string>().ToArray() is [_, ..] found ? ValidateOptionsResult.Fail(found) : ValidateOptionsResult.Success;
     }
 
-    private static string? Check(string option, string secret, ClusterOptions cluster)
+    /// <summary>Only a warning without Strict, because a worker may share its configuration with a web application.</summary>
+    private ValidateOptionsResult ReportUnused(string setting, DistCacheOptions options)
     {
-        if (secret.Trim() == cluster.SharedSecret?.Trim())
+        if (options.Strict)
+        {
+            return ValidateOptionsResult.Fail(IgnoredSettings.AsFailures(Warn));
+        }
+
+        if (loggers is not null && !Interlocked.Exchange(ref _hasWarned, true))
+        {
+            Warn(new SafeLogger(loggers.CreateLogger("DistCache")));
+        }
+
+        return ValidateOptionsResult.Success;
+
+        void Warn(ILogger logger) => Log.WebSettingUnused(logger, setting, "the application does not call AddDistCacheDataProtection");
+    }
+
+    private static string? Check(string option, string secret, DistCacheOptions options)
+    {
+        if (secret.Trim() == new PeerSecurity(options).Secret?.Trim())
         {
             return $"{option} is the same as Cluster.SharedSecret; it must differ, "
-                + $"or every node of the cluster could forge cookies. {MakeOne}";
+                + $"or every node of the cluster could forge cookies. {StrongSecret.MakeOne}";
         }
 
         var bytes = new byte[secret.Length];
         if (!Convert.TryFromBase64String(secret, bytes, out var length))
         {
             return $"{option} has {secret.Length} characters that are not valid Base64; "
-                + $"it must be at least {MinimumBytes} random bytes in Base64. {MakeOne}";
+                + $"it must be at least {MinimumBytes} random bytes in Base64. {StrongSecret.MakeOne}";
         }
 
         if (length < MinimumBytes)
         {
-            return $"{option} has {length} bytes; it must be at least {MinimumBytes} random bytes in Base64. {MakeOne}";
+            return $"{option} has {length} bytes; it must be at least {MinimumBytes} random bytes in Base64. {StrongSecret.MakeOne}";
         }
 
         return bytes.Take(length).Distinct().Count() < MinimumDifferentBytes
-            ? $"{option} repeats a few bytes; it must be at least {MinimumBytes} random bytes in Base64. {MakeOne}"
+            ? $"{option} repeats a few bytes; it must be at least {MinimumBytes} random bytes in Base64. {StrongSecret.MakeOne}"
             : null;
     }
 }

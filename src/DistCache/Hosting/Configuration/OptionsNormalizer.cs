@@ -15,7 +15,7 @@ internal sealed class OptionsNormalizer(IEnumerable<ConfiguredSection> sections,
 
     public void PostConfigure(string? name, DistCacheOptions options)
     {
-        NormalizeCluster(options.Cluster);
+        NormalizeCluster(options);
         options.Memory.PrefixesOfKeyedCaches.AddRange(keyedCaches.Select(static cache => cache.Value));
         foreach (var prefix in PrefixesInOneText())
         {
@@ -23,12 +23,13 @@ internal sealed class OptionsNormalizer(IEnumerable<ConfiguredSection> sections,
         }
     }
 
-    private static void NormalizeCluster(ClusterOptions cluster)
+    private static void NormalizeCluster(DistCacheOptions options)
     {
+        var cluster = options.Cluster;
         if (cluster.Listen is { } listen && string.IsNullOrWhiteSpace(listen))
         {
             // Ignore the seeds: they may come from a configuration file that all environments share.
-            cluster.Listen = null;
+            (cluster.Listen, options.LocalCause) = (null, LocalCause.Chosen);
             cluster.Seeds.Clear();
         }
 

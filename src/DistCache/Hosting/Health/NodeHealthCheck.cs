@@ -44,7 +44,7 @@ internal sealed class NodeHealthCheck(
                     ? $"The node has not joined yet: it {progress}."
                     : "The node has not joined yet."
             ),
-            NodePhase.PortTaken => (HealthStatus.Degraded, $"The node has not joined yet: {life.PortProblem}"),
+            NodePhase.PortTaken => (context.Registration.FailureStatus, $"The node has not joined yet: {life.PortProblem}"),
             NodePhase.Leaving => (context.Registration.FailureStatus, "The node is leaving or has left."),
             NodePhase.Unused => (HealthStatus.Healthy, "No node runs here: the application uses another cache."),
             NodePhase.Private => (

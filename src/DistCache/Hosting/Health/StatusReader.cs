@@ -13,6 +13,7 @@ internal sealed class StatusReader(
     TimeProvider time,
     NodeCaches caches,
     ImbalanceDetector imbalance,
+    Admission? admission,
     RecentEvents events,
     OperationRecorder operations
 )
@@ -60,6 +61,7 @@ internal sealed class StatusReader(
         )
         {
             TakesJobs = true,
+            Admission = admission?.Answer,
             Evictions = memory.Store.Statistics.EvictedForSize,
             Singletons = singletons.Length > 0 ? singletons : null,
             Tier = numbers.Tier is { } tier

@@ -34,6 +34,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private readonly string? _folderPattern;
     private volatile string? _folder;
     private volatile string? _tierFolder;
+    private OptionsValidationException? _refusal;
     private long? _stopBeganAt;
     private TimeSpan _timeBeforeLeave;
 
@@ -60,11 +61,8 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         _tierFolder = BuildTool.Name is null && Options.DiskTier.Folder is { } tierPath ? Path.GetFullPath(tierPath) : null;
         HasStart = HasPort || _folderPattern is not null || _tierFolder is not null;
         Logger = new SafeLogger((loggers ?? NullLoggerFactory.Instance).CreateLogger("DistCache"), Events);
-        ReplacedOptions.Warn(Options, Logger);
-        MemoryBudget.WarnIfUnused(Options, Logger);
-        ClientSettings.WarnIfUnused(Options, Logger);
-        ProtectedPrefixes.WarnIfUnused(Options.Memory, Logger);
-        FolderPath.WarnIfUnused(Options, Logger);
+        IgnoredSettings.WarnOfOptions(Options, Logger);
+        Isolation.WarnIfLocal(Options, Logger);
         MemoryBudgetCheck.Run(Options.Memory.SizeLimit, Logger);
 
         var clock = new HybridClock(time);
@@ -93,9 +91,20 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         RuntimeHelpers.RunClassConstructor(typeof(Crc16).TypeHandle);
         Caches = new NodeCaches(Engine);
         Imbalance = new ImbalanceDetector(Engine.Topology, Engine.Context.Store, time, Logger);
+        Admission = HasPort && Options.HasReadinessCheck ? new Admission(_transport, time, Logger) : null;
 
         _operations = new OperationRecorder(Caches.Entrance.HotKeys, time);
-        var status = new StatusReader(Engine.Entries, Engine.Topology, Engine.Memory, time, Caches, Imbalance, Events, _operations);
+        var status = new StatusReader(
+            Engine.Entries,
+            Engine.Topology,
+            Engine.Memory,
+            time,
+            Caches,
+            Imbalance,
+            Admission,
+            Events,
+            _operations
+        );
         Engine.Router.AddAwaited<StatusRequest>((_, request) => status.AnswerAsync(request));
 
         // The name is the tag of each gauge, and a node that is named after its address has no name until its port is open.
@@ -111,6 +120,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     public NodeCaches Caches { get; }
 
     public ImbalanceDetector Imbalance { get; }
+
+    /// <summary>Null without a port or without the readiness check.</summary>
+    public Admission? Admission { get; }
 
     public DistCacheOptions Options { get; }
 
@@ -128,8 +140,14 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     /// <summary>Opens the port and joins the cluster. A local cache only opens its folders, if it has any.</summary>
     /// <exception cref="PortTakenException">All ports are in use. Nothing has happened yet, so the node can be started again.</exception>
     /// <exception cref="IOException">The port cannot be opened for another reason.</exception>
+    /// <exception cref="OptionsValidationException">The node is strict, and cannot use a folder. That is final.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
+        if (_refusal is not null)
+        {
+            throw _refusal;
+        }
+
         if (!HasPort)
         {
             await (HasStart ? StartLocalAsync(cancellationToken) : Task.CompletedTask).ConfigureAwait(false);
@@ -155,12 +173,17 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             new RecoveryLog(Engine.Context, Engine.Lifecycle.State, Caches.Cluster).Start();
         }
 
+        if (Admission is not null)
+        {
+            await Admission.StartAsync(Engine.Membership.Current!, cluster.JoinTimeout, cancellationToken).ConfigureAwait(false);
+        }
+
         async Task<IMembership> CreateMembershipAsync()
         {
             var membership = await NodeMembership
                 .CreateAsync(Options, bound, _transport, _time, Logger, cancellationToken)
                 .ConfigureAwait(false);
-            NameFolders(membership.View.Self.Name, bound.Port);
+            await PrepareFoldersAsync(membership, bound.Port, cancellationToken).ConfigureAwait(false);
             return membership;
         }
     }
@@ -195,6 +218,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         using var turn = _stops.Join();
         await turn.Reached.ConfigureAwait(false);
         Imbalance.Stop();
+        Admission?.Stop();
         await Engine.Lifecycle.StopAsync(limit).ConfigureAwait(false);
         await _transport.DisposeAsync().ConfigureAwait(false);
     }
@@ -252,26 +276,35 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         Log.NodeStarted(Logger, self.Name, bound, cluster.Name, seedList, routing.LiveMembers.Length, remarks);
     }
 
-    private Task StartLocalAsync(CancellationToken cancellationToken)
+    private async Task StartLocalAsync(CancellationToken cancellationToken)
     {
         Log.LocalCache(Logger, "Cluster.Listen is not set");
         IMembership membership = new LoneMembership(Engine.Context.Routing.Members);
-        NameFolders(membership.View.Self.Name, port: 0);
+        await PrepareFoldersAsync(membership, port: 0, cancellationToken).ConfigureAwait(false);
         if (_folderPattern is null)
         {
             // There are no files to load, so the engine's background work is not needed.
             Engine.Context.Store.StartTier();
-            return Task.CompletedTask;
+            return;
         }
 
-        return Engine.Lifecycle.StartAsync(() => Task.FromResult(membership), cancellationToken);
+        await Engine.Lifecycle.StartAsync(() => Task.FromResult(membership), cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Fills in the folders' placeholders, now that the node has its name and its port.</summary>
-    private void NameFolders(NodeName name, int port)
+    /// <summary>Fills in the folders' placeholders, now that the node has its name and its port. A strict node also tries them.</summary>
+    private async Task PrepareFoldersAsync(IMembership membership, int port, CancellationToken cancellationToken)
     {
+        var name = membership.View.Self.Name;
         _folder = _folderPattern is null ? null : FolderPath.Resolve(_folderPattern, name, port);
         _tierFolder = _tierFolder is null ? null : FolderPath.Resolve(_tierFolder, name, port);
+        _refusal = Options.Strict
+            ? await FolderTrial.RunAsync(Engine.Seams.Disk, Engine.Seams.TierDisk, _time, cancellationToken).ConfigureAwait(false)
+            : null;
+        if (_refusal is not null)
+        {
+            await membership.DisposeAsync().ConfigureAwait(false);
+            throw _refusal;
+        }
     }
 
     private TransportSettings SettingsOfTransport(string application)
@@ -304,7 +337,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             SeedHashes = () => _seedHashes.Current,
             FindObjection = peer => _releases.FindObjection(peer),
             PrepareObjection = peer => _releases.PrepareAsync(peer),
-            IsServing = () => Engine.Lifecycle.State.IsServing,
+            IsServing = () => Engine.Lifecycle.State.IsServing && Admission?.Obstacle is null,
         };
     }
 

@@ -229,11 +229,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
             if (!_node.HasStart)
             {
                 OpenGate(NodePhase.Joined);
-                LogLocalOnce(
-                    BuildTool.Name is { } tool
-                        ? $"{tool} runs the application to inspect it"
-                        : $"Cluster.Listen is not set{EmptySections()}"
-                );
+                LogLocalOnce(DescribeLocalCause());
             }
             else if (_phase == NodePhase.Leaving)
             {
@@ -402,6 +398,15 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
             Log.LocalCache(_node.Logger, reason);
         }
     }
+
+    private string DescribeLocalCause() =>
+        _node.Options.LocalCause switch
+        {
+            _ when BuildTool.Name is { } tool => $"{tool} runs the application to inspect it",
+            LocalCause.Test => "a test runs the application, so Strict keeps it away from the configured seeds and folders",
+            LocalCause.NoSecret => "the environment is Development, and Secret is not set",
+            _ => $"Cluster.Listen is not set{EmptySections()}",
+        };
 
     /// <summary>Names configuration sections without keys, because their names may be misspelt or a file may be missing.</summary>
     private string EmptySections() =>

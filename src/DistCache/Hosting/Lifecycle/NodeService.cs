@@ -72,6 +72,8 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
         await Task.Yield();
     }
 
+    private bool IsStrict => services.GetRequiredService<Node>().Options.Strict;
+
     private TimeSpan Allowed => hostOptions.Value.ShutdownTimeout is var set && set == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue : set;
 
     private async Task JoinAsync(CancellationToken cancellationToken)
@@ -83,6 +85,10 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
         }
 
         WarnIfSectionIsNotBound();
+        foreach (var check in IsStrict ? services.GetServices<StartCheck>() : [])
+        {
+            check.Run(services);
+        }
 
         try
         {
@@ -98,13 +104,15 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
     /// <summary>Each feature adds a node if there is none, so an application that lacks the call with its section still starts.</summary>
     private void WarnIfSectionIsNotBound()
     {
-        var own = services.GetRequiredService<Node>();
+        var (own, configuration) = (services.GetRequiredService<Node>(), services.GetService<IConfiguration>());
         if (
-            own.Options.Cluster.Listen is null
-            && !string.IsNullOrWhiteSpace(services.GetService<IConfiguration>()?["DistCache:Cluster:Listen"])
+            own.Options is { Cluster.Listen: null, LocalCause: not (LocalCause.Test or LocalCause.NoSecret) }
+            && !string.IsNullOrWhiteSpace(configuration?["DistCache:Cluster:Listen"])
         )
         {
-            Log.SectionNotBound(own.Logger);
+            // Strict may stand in the very section that is not read.
+            var isStrict = IsStrict || (bool.TryParse(configuration["DistCache:Strict"], out var isSet) && isSet);
+            IgnoredSettings.Report(isStrict && own.Options.LocalCause != LocalCause.Chosen, own.Logger, Log.SectionNotBound);
         }
     }
 
@@ -126,7 +134,7 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
             {
                 scope.ServiceProvider.GetService<IDistributedCache>();
             }
-            catch (Exception) { }
+            catch (Exception exception) when (!(exception is OptionsValidationException && IsStrict)) { }
         }
 
         return node.IsCacheMade;

@@ -109,7 +109,8 @@ internal sealed class CacheRegistration
                 return cache;
             }
 
-            Log.CacheReplaced(provider.GetRequiredService<Node>().Logger, cache.GetType());
+            var node = provider.GetRequiredService<Node>();
+            IgnoredSettings.Report(node.Options.Strict, node.Logger, logger => Log.CacheReplaced(logger, cache.GetType()));
             return Resolve(provider);
         }
     }

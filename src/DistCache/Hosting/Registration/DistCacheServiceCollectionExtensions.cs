@@ -8,6 +8,7 @@ using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 
@@ -114,6 +115,7 @@ public static class DistCacheServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(services);
         services
             .AddNodeWithObjects(configure)
+            .AddSingleton(HybridRegistration.CreateCheck(serviceKey: null))
             .AddSingleton<HybridCache>(static provider => HybridRegistration.Create(provider, serviceKey: null));
         return services;
     }
@@ -141,6 +143,7 @@ public static class DistCacheServiceCollectionExtensions
 
         services
             .AddNodeWithObjects(configure: null)
+            .AddSingleton(HybridRegistration.CreateCheck(serviceKey))
             .AddKeyedSingleton<HybridCache>(serviceKey, (provider, _) => HybridRegistration.Create(provider, serviceKey));
         return services;
     }
@@ -227,7 +230,7 @@ public static class DistCacheServiceCollectionExtensions
     }
 
     /// <summary>
-    /// Derives the keys of ASP.NET Core Data Protection from <see cref="DistCacheDataProtectionOptions.Secret"/>. All instances with that
+    /// Derives the keys of ASP.NET Core Data Protection from <see cref="DistCacheOptions.Secret"/>. All instances with that
     /// secret can read each other's cookies and antiforgery tokens, and no key is stored anywhere.
     /// </summary>
     /// <remarks>
@@ -295,6 +298,11 @@ public static class DistCacheServiceCollectionExtensions
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IPostConfigureOptions<DistCacheOptions>, OptionsNormalizer>());
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<DistCacheOptions>, DistCacheOptionsValidator>());
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<DistCacheOptions>, DataProtectionValidator>());
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<DistCacheOptions>, StrictValidator>());
+        services.TryAddTransient(provider => Isolation.CreateFactory(services, provider));
+        services.TryAddEnumerable(
+            ServiceDescriptor.Singleton<IPostConfigureOptions<HealthCheckServiceOptions>, ReadinessCheck.Registration>()
+        );
         services.TryAddSingleton(TimeProvider.System);
         services.TryAddSingleton(new NodePlace());
         services.TryAddSingleton(NodeFactory.Create);

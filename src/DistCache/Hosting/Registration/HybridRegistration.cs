@@ -26,6 +26,13 @@ internal static class HybridRegistration
         );
     }
 
+    public static StartCheck CreateCheck(string? serviceKey) =>
+        new(provider =>
+        {
+            var node = provider.GetRequiredService<Node>();
+            HybridSettingsReader.Read(provider, serviceKey ?? Options.DefaultName, node.Options.Hybrid, node.Logger);
+        });
+
     public static SerializerTable SerializersOf(IServiceProvider provider) => provider.GetRequiredService<SerializerTable>();
 
     public static SerializerTable CreateSerializers(IServiceProvider provider) =>

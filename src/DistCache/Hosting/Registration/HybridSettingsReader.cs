@@ -22,7 +22,9 @@ internal static class HybridSettingsReader
                 ? provider.GetRequiredService<IOptions<HybridCacheOptions>>().Value
                 : provider.GetRequiredService<IOptionsMonitor<HybridCacheOptions>>().Get(name);
         Validate(options, name);
-        WarnOfUnused(options, own, logger);
+        IgnoredSettings.Report(provider.GetService<IOptions<DistCacheOptions>>()?.Value.Strict == true, logger, log =>
+            WarnOfUnused(options, own, log)
+        );
 
         var (defaults, probe, entry) = (new HybridCacheOptions(), new ProbeFactory(provider).Create(name), options.DefaultEntryOptions);
         var limitsKeys = options.MaximumKeyLength != defaults.MaximumKeyLength || probe.MaximumKeyLength == defaults.MaximumKeyLength;

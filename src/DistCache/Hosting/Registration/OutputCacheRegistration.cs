@@ -19,20 +19,26 @@ internal static class OutputCacheRegistration
                 provider.GetRequiredService<Node>().Caches.Hybrid
             ))
         );
+        services.AddSingleton(new StartCheck(CheckSizeLimit));
 
         // AddOutputCache adds a store only if there is none.
         return services.AddHttpContextAccessor().RemoveAll<IOutputCacheStore>().AddSingleton<IOutputCacheStore>(CreateStore);
     }
 
-    private static OutputCacheStore CreateStore(IServiceProvider provider)
+    private static void CheckSizeLimit(IServiceProvider provider)
     {
-        var caches = provider.GetRequiredService<NodeLife>().Use();
         var sizeLimit = provider.GetRequiredService<IOptions<OutputCacheOptions>>().Value.SizeLimit;
         if (sizeLimit != new OutputCacheOptions().SizeLimit)
         {
-            Log.OutputSizeLimitIgnored(caches.Hybrid.Logger, sizeLimit);
+            var node = provider.GetRequiredService<Node>();
+            IgnoredSettings.Report(node.Options.Strict, node.Logger, logger => Log.OutputSizeLimitIgnored(logger, sizeLimit));
         }
+    }
 
+    private static OutputCacheStore CreateStore(IServiceProvider provider)
+    {
+        var caches = provider.GetRequiredService<NodeLife>().Use();
+        CheckSizeLimit(provider);
         var entries = new PageEntries(caches.Distributed.For(CacheUse.OutputCache), caches.Distributed.GetUnrecordedAsync, caches.Hybrid);
         var renders = new RenderCoordinator(entries, caches.Hybrid, () => caches.Entrance.Topology.Current.IsAlone);
         return new OutputCacheStore(entries, renders, caches.Hybrid, provider.GetRequiredService<IHttpContextAccessor>());

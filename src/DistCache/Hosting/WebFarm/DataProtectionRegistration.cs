@@ -75,7 +75,8 @@ internal static class DataProtectionRegistration
             }
             else if (!setup.HasProvider)
             {
-                Log.WebSettingUnused(setup.Logger, "DataProtection.Secret", "a later registration has replaced IDataProtectionProvider");
+                var setting = options.Value.DataProtection.Secret is null ? "AddDistCacheDataProtection" : "DataProtection.Secret";
+                setup.ReportUnused(setting, "a later registration has replaced IDataProtectionProvider");
             }
             else if (options.Value.Cluster.Listen is not null && BuildTool.Name is null)
             {

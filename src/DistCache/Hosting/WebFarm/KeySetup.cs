@@ -19,6 +19,7 @@ internal sealed class KeySetup : IDisposable
 {
     private readonly IServiceProvider _services;
     private readonly StoredKeyRing _storedRing;
+    private readonly bool _isStrict;
 
     // Data Protection's provider is an internal class, so only a service provider can create one for another key ring and name.
     private readonly ServiceProvider? _derived;
@@ -33,7 +34,8 @@ internal sealed class KeySetup : IDisposable
         var own = options.Value.DataProtection;
         var loggers = services.GetService<ILoggerFactory>() ?? NullLoggerFactory.Instance;
         (_services, _storedRing, Logger) = (services, own.StoredKeyRing, new SafeLogger(loggers.CreateLogger("DistCache")));
-        if (string.IsNullOrWhiteSpace(own.Secret))
+        _isStrict = options.Value.Strict;
+        if (CookieSecrets.Current(options.Value) is not { } secret)
         {
             return;
         }
@@ -50,8 +52,8 @@ internal sealed class KeySetup : IDisposable
         CheckKeyManagement(keyManagement.Value);
         ApplicationName = FindApplicationName(services);
         Ring = new DerivedKeyRing(
-            Convert.FromBase64String(own.Secret),
-            DataProtectionValidator.SplitAccepted(own).Select(Convert.FromBase64String),
+            Convert.FromBase64String(secret),
+            CookieSecrets.Accepted(options.Value).Select(Convert.FromBase64String),
             services.GetRequiredService<TimeProvider>()
         );
         var derived = new ServiceCollection().AddSingleton(loggers).AddSingleton<IKeyRingProvider>(Ring);
@@ -86,6 +88,9 @@ internal sealed class KeySetup : IDisposable
             ? derived
             : new TwoRingProtector.Provider(derived, Original<IDataProtectionProvider>(), Ring!, _storedRing == StoredKeyRing.Use);
     }
+
+    public void ReportUnused(string setting, string reason) =>
+        IgnoredSettings.Report(_isStrict, Logger, logger => Log.WebSettingUnused(logger, setting, reason));
 
     public void Dispose() => _derived?.Dispose();
 
@@ -134,12 +139,12 @@ internal sealed class KeySetup : IDisposable
 
         if (_storedRing == StoredKeyRing.None && (options.XmlEncryptor is not null || options.KeyEscrowSinks.Count > 0))
         {
-            Log.WebSettingUnused(Logger, "ProtectKeysWith… or AddKeyEscrowSink", "keys that are derived from a secret are never stored");
+            ReportUnused("ProtectKeysWith… or AddKeyEscrowSink", "keys that are derived from a secret are never stored");
         }
 
         if (options.NewKeyLifetime != new KeyManagementOptions().NewKeyLifetime)
         {
-            Log.WebSettingUnused(Logger, "SetDefaultKeyLifetime", "keys that are derived from a secret change every 90 days");
+            ReportUnused("SetDefaultKeyLifetime", "keys that are derived from a secret change every 90 days");
         }
 
         if (
@@ -154,11 +159,7 @@ internal sealed class KeySetup : IDisposable
             )
         )
         {
-            Log.WebSettingUnused(
-                Logger,
-                "UseCryptographicAlgorithms",
-                "keys that are derived from a secret use AES-256-CBC and HMAC-SHA256"
-            );
+            ReportUnused("UseCryptographicAlgorithms", "keys that are derived from a secret use AES-256-CBC and HMAC-SHA256");
         }
     }
 

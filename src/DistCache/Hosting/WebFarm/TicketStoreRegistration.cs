@@ -101,10 +101,13 @@ internal static class TicketStoreRegistration
 
                 if (options.SessionStore is not TicketStore)
                 {
-                    Log.WebSettingUnused(
-                        services.GetRequiredService<Node>().Logger,
-                        $"AddDistCacheTicketStore for the scheme {scheme}",
-                        "a later PostConfigure has replaced its SessionStore"
+                    var node = services.GetRequiredService<Node>();
+                    IgnoredSettings.Report(node.Options.Strict, node.Logger, logger =>
+                        Log.WebSettingUnused(
+                            logger,
+                            $"AddDistCacheTicketStore for the scheme {scheme}",
+                            "a later PostConfigure has replaced its SessionStore"
+                        )
                     );
                 }
             }

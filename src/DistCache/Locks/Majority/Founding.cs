@@ -88,7 +88,7 @@ internal sealed class Founding(NodeContext context, LocalVoter localVoter, Voter
         }
 
         var isAnySilent =
-            !membership.Seeds.IsComplete
+            membership.Seeds is not { IsComplete: true }
             || !RemoteSeeds(membership).All(survey.HasAnswered)
             || context.Routing.Members.Servers.Any(static server => server.State == MemberState.Dead);
         return isAnySilent && age < Patience
@@ -101,5 +101,5 @@ internal sealed class Founding(NodeContext context, LocalVoter localVoter, Voter
 
     /// <summary>No partition can hide a seed on this machine.</summary>
     private static IEnumerable<PeerAddress> RemoteSeeds(IMembership membership) =>
-        membership.Seeds.Addresses.Where(static seed => !(IPAddress.TryParse(seed.Host, out var ip) && IPAddress.IsLoopback(ip)));
+        (membership.Seeds?.Addresses ?? []).Where(static seed => !(IPAddress.TryParse(seed.Host, out var ip) && IPAddress.IsLoopback(ip)));
 }

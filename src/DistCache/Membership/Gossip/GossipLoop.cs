@@ -79,10 +79,21 @@ internal sealed class GossipLoop : IMembership
 
     public IEnumerable<PeerAddress> RejectingSeeds => _seedConnector.Rejecting;
 
+    public SeedList? Seeds => _seedConnector.Resolved;
+
+    public bool WasReached
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _swim.WasReached;
+            }
+        }
+    }
+
     /// <summary>Why no other node was found; null if the seeds lead only to this node.</summary>
     public string? SeedProblem => _seedConnector.FindProblem(View.Self.Address);
-
-    public SeedList Seeds => _seedConnector.Seeds;
 
     /// <summary>
     /// Starts the loop. Completes when the first of these is true:

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
 using DistCache.Diagnostics;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
@@ -23,15 +24,14 @@ internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogge
     /// <summary>Seeds that were logged as failing: a whole range that does not respond, or one address that rejects this node.</summary>
     private readonly ConcurrentDictionary<PeerAddressRange, Report> _reported = new();
 
-    private volatile IReadOnlyList<PeerAddressRange> _ranges = [];
-    private volatile bool _isComplete;
+    private volatile StrongBox<SeedList>? _resolved;
     private int _dials;
 
     /// <summary>True if the seeds may have changed since the last attempt.</summary>
     public bool HasChanged => seeds.HasChanged;
 
-    /// <summary>The seeds of the last attempt.</summary>
-    public SeedList Seeds => new(_ranges, _isComplete);
+    /// <summary>The seeds of the last attempt; null before the first.</summary>
+    public SeedList? Resolved => _resolved?.Value;
 
     /// <summary>
     /// Returns the seeds' addresses, and whether the list is complete. Addresses that led to this node itself are usually left out
@@ -41,7 +41,7 @@ internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogge
     {
         var list = await seeds.ResolveAsync(cancellationToken).ConfigureAwait(false);
         PeerAddress[] addresses = [.. list.Addresses];
-        (_ranges, _isComplete) = (list.Ranges, list.IsComplete);
+        _resolved = new(list);
         if (list.IsComplete)
         {
             Forget(addresses);
@@ -54,7 +54,7 @@ internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogge
     /// <summary>True if the reply shows that no other member of this cluster is at the address.</summary>
     public bool IsNobodyThere(PeerAddress address, PeerReply reply)
     {
-        var range = _ranges.FirstOrDefault(range => range.Addresses.Contains(address), address);
+        var range = (Resolved?.Ranges ?? []).FirstOrDefault(range => range.Addresses.Contains(address), address);
         if (reply is not PeerFault fault)
         {
             _faults.TryRemove(address, out _);
@@ -102,12 +102,12 @@ internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogge
     /// </summary>
     public string? FindProblem(PeerAddress self)
     {
-        if (!_isComplete || _ranges.Count == 0)
+        if (Resolved is not { IsComplete: true, Ranges: [_, ..] ranges })
         {
             return "Not all seeds could be read.";
         }
 
-        foreach (var range in _ranges)
+        foreach (var range in ranges)
         {
             var others = range.Addresses.Where(address => address != self && !IsOwn(address)).ToArray();
             var faults = others.Select(address => (Address: address, Fault: _faults.GetValueOrDefault(address))).ToArray();

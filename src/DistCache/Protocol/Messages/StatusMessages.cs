@@ -14,5 +14,5 @@ internal sealed record StatusRequest(long? EventsAfter, ReadOnlyMemory<byte>? Se
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
-/// <summary>The member's status as JSON, because the status is only informational and another release may have other fields.</summary>
+/// <summary>The member's status as JSON, because another release may have other fields.</summary>
 internal sealed record StatusReply(ReadOnlyMemory<byte> Json) : PeerReply;

@@ -29,7 +29,7 @@ internal sealed class DelayedMembership : IMembership
 
     public IEnumerable<PeerAddress> RejectingSeeds => _process.Loop.RejectingSeeds;
 
-    public SeedList Seeds => _process.Loop.Seeds;
+    public SeedList? Seeds => _process.Loop.Seeds;
 
     public Task JoinAsync(CancellationToken cancellationToken) => _process.JoinAsync(cancellationToken);
 

@@ -53,7 +53,7 @@ public sealed class PortTests
         Assert.That(() => host.Services.Cache().Get("user"), IsRefused(range));
         Assert.That(() => host.Services.Cache().SetAsync("key", [1], Forever, token), IsRefused(range));
         var health = await host.Services.HealthAsync(token);
-        Assert.That(health.Status, Is.EqualTo(HealthStatus.Degraded));
+        Assert.That(health.Status, Is.EqualTo(HealthStatus.Unhealthy));
         Assert.That(health.Description, Does.Contain(range));
         FreePorts();
         await WaitUntilJoinedAsync(token);

@@ -10,8 +10,8 @@ public static class DistCacheSecrets
     public static string Create() => Convert.ToBase64String(RandomNumberGenerator.GetBytes(StrongSecret.Bytes));
 
     /// <summary>
-    /// Returns the peer secret that belongs to a secret. A node with the peer secret as its <c>Cluster.SharedSecret</c> joins the nodes that
-    /// have the secret itself, but cannot read or forge their cookies.
+    /// Returns the peer secret that belongs to a secret. A node with the peer secret as its <c>Cluster.SharedSecret</c> joins the nodes
+    /// that have the secret itself, but cannot read or forge their cookies.
     /// </summary>
     /// <param name="secret">The value of the option <c>Secret</c>.</param>
     /// <exception cref="ArgumentException">The secret is not at least 32 random bytes in Base64 or hexadecimal.</exception>

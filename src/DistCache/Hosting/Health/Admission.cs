@@ -1,0 +1,199 @@
+using DistCache.Diagnostics;
+using DistCache.Guarding;
+using DistCache.Membership;
+using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Hosting;
+
+/// <summary>
+/// Decides whether a started node belongs to the application's cluster, and may therefore get requests. A refusal alone cannot tell that,
+/// because the rightly and the wrongly configured nodes refuse each other. So the nodes that were there first decide. A node is admitted:
+/// <list type="bullet">
+/// <item>if a server of its cluster has been admitted, whatever the seeds say;</item>
+/// <item>or else if no seed refuses this node or any server that it has found.</item>
+/// </list>
+/// An admission is never taken back, so no later fault takes all nodes out of service.
+/// </summary>
+internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILogger logger)
+{
+    // What a node that is not admitted yet says of its own seeds, in NodeStatus.Admission. It never passes on what other members have
+    // said, because two nodes could then wait for each other for ever.
+    public const string Asking = "asking";
+    public const string Refused = "refused";
+    public const string Unopposed = "unopposed";
+
+    private const string NotAsked = "The node is asking its seeds whether they accept it.";
+
+    /// <summary>Longer than a handshake may take, so that a slow refusal is not taken for silence.</summary>
+    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(6);
+
+    /// <summary>A seed that has refused and is silent now may only be busy. After this time its machine counts as gone.</summary>
+    private static readonly TimeSpan RefusalMemory = TimeSpan.FromMinutes(1);
+
+    private static readonly TimeSpan LongestStartDelay = TimeSpan.FromSeconds(2);
+    private static readonly BackOff Rounds = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(2));
+
+    private readonly Dictionary<PeerAddress, (string Reason, long At)> _refusals = [];
+    private readonly TaskCompletionSource _verdict = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile string? _obstacle = NotAsked;
+    private volatile string _ownSeeds = Asking;
+    private volatile bool _isStopped;
+
+    /// <summary>Why the node is not admitted; null once it is.</summary>
+    public string? Obstacle => _obstacle;
+
+    /// <summary>What the node tells other members; null once it is admitted.</summary>
+    public string? Answer => _obstacle is null ? null : _ownSeeds;
+
+    /// <summary>Begins to ask, and waits briefly for the result, so that an application is normally ready when it has started.</summary>
+    public async Task StartAsync(IMembership membership, TimeSpan joinTimeout, CancellationToken cancellationToken)
+    {
+        new GuardedJob(() => RunAsync(membership)).Run();
+        await _verdict
+            .Task.WaitAsync(joinTimeout < LongestStartDelay ? joinTimeout : LongestStartDelay, time, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    public void Stop() => _isStopped = true;
+
+    /// <summary>Asks the members and the seeds once. Rounds must not overlap.</summary>
+    public async Task AskAsync(IMembership membership)
+    {
+        var view = membership.View;
+        Member[] others = [.. view.Members.Where(member => member.IsLive && member.Name != view.Self.Name)];
+        Member[] servers = [.. others.Where(static member => !member.IsClient)];
+        var (isVouchedFor, obstacle) = await AskServersAsync(servers).ConfigureAwait(false);
+        if (!isVouchedFor)
+        {
+            obstacle = await AskSeedsAsync(membership, others).ConfigureAwait(false) ?? obstacle;
+        }
+
+        obstacle ??= servers switch
+        {
+            [] when view.Self.IsClient => "The node is a client (Cluster.Role), and has not reached a server yet.",
+            [_, ..] when !membership.WasReached => $"No other member has connected to this node at {view.Self.Address} yet. "
+                + "If that lasts, check Cluster.Advertise, the firewall, and that no step of a change of security was skipped.",
+            _ => null,
+        };
+
+        // To a node that has closed its connections, all seeds seem silent.
+        _obstacle = _isStopped ? _obstacle : obstacle;
+    }
+
+    private async Task RunAsync(IMembership membership)
+    {
+        var (startedAt, isReported) = (time.GetTimestamp(), false);
+        for (var round = 0L; !_isStopped; round++)
+        {
+            await AskAsync(membership).ConfigureAwait(false);
+            if (_obstacle is not { } obstacle)
+            {
+                Log.Ready(logger, isReported ? LogLevel.Information : LogLevel.Debug);
+                _verdict.TrySetResult();
+                return;
+            }
+
+            if (!isReported && !_isStopped && (_ownSeeds == Refused || time.GetElapsedTime(startedAt) > 5 * AnswerTimeout))
+            {
+                isReported = true;
+                Log.NotReady(logger, obstacle);
+                _verdict.TrySetResult();
+            }
+
+            await time.DelayAsync(Rounds.DelayAfter(round), CancellationToken.None).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>A server without a readiness check, also one of an earlier release, gets requests, so it counts as admitted.</summary>
+    private async Task<(bool IsVouchedFor, string? Obstacle)> AskServersAsync(Member[] servers)
+    {
+        string? obstacle = null;
+        var pending = servers.Select(async server =>
+            (server, await SendAsync(server.Address, new StatusRequest(EventsAfter: null)).ConfigureAwait(false))
+        );
+        await foreach (var finished in Task.WhenEach(pending).ConfigureAwait(false))
+        {
+            var (server, reply) = await finished.ConfigureAwait(false);
+            var answer = reply switch
+            {
+                StatusReply status => NodeStatus.Parse(status.Json.Span)?.Admission,
+                PeerFault { Kind: FaultKind.Unsupported } => null,
+
+                // A member with a wrong address stays alive without ever answering.
+                PeerFault { Kind: not FaultKind.Refused } when server.IsHeldBack => Unopposed,
+                _ => Asking,
+            };
+            if (answer is null)
+            {
+                return (true, null);
+            }
+
+            obstacle ??= answer switch
+            {
+                Unopposed => null,
+                Refused => $"The node has found only members that are not ready, and a seed refuses the member {server.Name}.",
+                _ => $"The node waits to hear whether the seeds accept the member {server.Name}. {(reply as PeerFault)?.Reason}".TrimEnd(),
+            };
+        }
+
+        return (false, obstacle);
+    }
+
+    private async Task<string?> AskSeedsAsync(IMembership membership, Member[] others)
+    {
+        if (membership.Seeds is not { } listed)
+        {
+            return NotAsked;
+        }
+
+        // An exchange without records only asks for the members. A seed that has refused counts even while its DNS name does not resolve.
+        PeerAddress[] seeds = [.. listed.Addresses.Union(listed.IsComplete ? [] : _refusals.Keys.Union(membership.RejectingSeeds))];
+        var replies = await Task.WhenAll(seeds.Select(seed => SendAsync(seed, new ExchangeRequest([])))).ConfigureAwait(false);
+        if (FindRefusal(seeds, replies) is { } refusal)
+        {
+            _ownSeeds = Refused;
+            return $"A seed refuses this node, so the node shares no entry with the running cluster. {refusal}";
+        }
+
+        foreach (var (seed, reply) in seeds.Zip(replies))
+        {
+            if (reply is ExchangeReply { Members: [var first, ..] } && !Array.Exists(others, other => other.Name == first.Identity.Name))
+            {
+                _ownSeeds = Asking;
+                await membership.ExchangeAsync(seed, CancellationToken.None).ConfigureAwait(false);
+                return $"The seed {seed} answers, but this node has not joined its cluster yet. If that lasts, check Cluster.NodeName.";
+            }
+        }
+
+        _ownSeeds = Unopposed;
+        return null;
+    }
+
+    /// <summary>Updates the remembered refusals, and returns the reason of one.</summary>
+    private string? FindRefusal(PeerAddress[] seeds, PeerReply[] replies)
+    {
+        var earlier = _refusals.ToDictionary();
+        _refusals.Clear();
+        foreach (var (seed, reply) in seeds.Zip(replies))
+        {
+            if (reply is PeerFault { Kind: FaultKind.Refused } fault)
+            {
+                _refusals[seed] = (fault.Reason, time.GetTimestamp());
+            }
+            else if (
+                reply is PeerFault { Kind: FaultKind.TimedOut or FaultKind.Unreachable }
+                && earlier.TryGetValue(seed, out var last)
+                && time.GetElapsedTime(last.At) < RefusalMemory
+            )
+            {
+                _refusals[seed] = last;
+            }
+        }
+
+        return _refusals.Values.Select(static refusal => refusal.Reason).FirstOrDefault();
+    }
+
+    private Task<PeerReply> SendAsync(PeerAddress to, PeerRequest request) =>
+        transport.SendAsync(to, request, AnswerTimeout, CancellationToken.None).AsTask();
+}

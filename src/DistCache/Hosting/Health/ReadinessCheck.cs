@@ -1,0 +1,40 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Options;
+
+namespace DistCache.Hosting;
+
+/// <summary>Tells a load balancer whether this instance may get requests. It is never Degraded, and waits for no other node.</summary>
+internal sealed class ReadinessCheck(NodeLife life, Admission? admission) : IHealthCheck
+{
+    private const string Name = "distcache-ready";
+
+    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    {
+        var obstacle = life.Phase switch
+        {
+            NodePhase.Starting => "The node has not joined yet.",
+            NodePhase.PortTaken => $"The node has no port: {life.PortProblem}",
+            NodePhase.Leaving => "The node is leaving or has left.",
+            NodePhase.Private => "The cache is private: another service provider runs the node of these registrations.",
+            NodePhase.Unused => null,
+            _ => admission?.Obstacle,
+        };
+        return Task.FromResult(obstacle is null ? HealthCheckResult.Healthy("The node is ready.") : HealthCheckResult.Unhealthy(obstacle));
+    }
+
+    /// <summary>Adds the check to an application that has health checks, if the node's options ask for it.</summary>
+    internal sealed class Registration(IOptions<DistCacheOptions> node) : IPostConfigureOptions<HealthCheckServiceOptions>
+    {
+        public void PostConfigure(string? name, HealthCheckServiceOptions options)
+        {
+            if (node.Value.HasReadinessCheck)
+            {
+                options.Registrations.Add(new HealthCheckRegistration(Name, Create, failureStatus: null, tags: ["ready"]));
+            }
+        }
+
+        private static ReadinessCheck Create(IServiceProvider services) =>
+            new(services.GetRequiredService<NodeLife>(), services.GetRequiredService<Node>().Admission);
+    }
+}

@@ -1,0 +1,67 @@
+using DistCache.Diagnostics;
+using DistCache.Persistence;
+using DistCache.Storage;
+using Microsoft.Extensions.Options;
+
+namespace DistCache.Hosting;
+
+/// <summary>Locks the folders of a strict node and writes to them, before the node joins. So a refused start moves no entries.</summary>
+internal static class FolderTrial
+{
+    private const string FileName = "trial.tmp";
+    private const long UnusedSegment = long.MaxValue;
+
+    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
+
+    /// <summary>Too much for a file system to keep in the file's directory entry, so that a full disk fails.</summary>
+    private static readonly byte[] Page = new byte[4096];
+
+    /// <summary>Returns the refusal to start; null if both folders are usable or not set.</summary>
+    public static async Task<OptionsValidationException?> RunAsync(
+        IDisk? saved,
+        ITierDisk? tier,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
+    {
+        List<string> failures = [];
+        await (saved is null ? Task.CompletedTask : TryAsync("Persistence.Folder", saved.Name, WriteAsync(saved))).ConfigureAwait(false);
+        await (tier is null ? Task.CompletedTask : TryAsync("DiskTier.Folder", tier.Name, WriteAsync(tier))).ConfigureAwait(false);
+        return failures.Count == 0 ? null : new OptionsValidationException(Options.DefaultName, typeof(DistCacheOptions), failures);
+
+        async Task TryAsync(string option, string path, Task trial)
+        {
+            try
+            {
+                await trial.WaitAsync(Limit, time, cancellationToken).ConfigureAwait(false);
+            }
+            catch (Exception exception) when (DiskError.Is(exception) || exception is TimeoutException)
+            {
+                var reason =
+                    exception is TimeoutException ? $"the disk did not respond in {Limit.TotalSeconds} s" : DiskError.Describe(exception);
+                failures.Add(
+                    $"{option} is \"{SettingText.Quote(path)}\", which cannot be used: {reason}. "
+                        + "With Strict, the node starts only with a folder that it can write, and that no other node uses."
+                );
+            }
+        }
+    }
+
+    private static async Task WriteAsync(IDisk disk)
+    {
+        await disk.OpenAsync().ConfigureAwait(false);
+        using (var file = await disk.CreateAsync(FileName).ConfigureAwait(false))
+        {
+            await file.AppendAsync([Page]).ConfigureAwait(false);
+        }
+
+        await disk.DeleteAsync(FileName).ConfigureAwait(false);
+    }
+
+    private static async Task WriteAsync(ITierDisk disk)
+    {
+        await disk.OpenAsync().ConfigureAwait(false);
+        await disk.WriteAsync(UnusedSegment, offset: 0, Page).ConfigureAwait(false);
+        await disk.DeleteAsync(UnusedSegment).ConfigureAwait(false);
+    }
+}

@@ -1,0 +1,62 @@
+using DistCache.Engine;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+
+namespace DistCache.Hosting;
+
+/// <summary>
+/// A setting without effect is a warning, and with <see cref="DistCacheOptions.Strict"/> a refusal to start. The refusal is made from the
+/// warning, so that both have one condition and one text.
+/// </summary>
+internal static class IgnoredSettings
+{
+    /// <summary>Logs the warnings that follow from the node's own options.</summary>
+    public static void WarnOfOptions(DistCacheOptions options, ILogger logger)
+    {
+        ReplacedOptions.Warn(options, logger);
+        MemoryBudget.WarnIfUnused(options, logger);
+        ClientSettings.WarnIfUnused(options, logger);
+        ProtectedPrefixes.WarnIfUnused(options.Memory, logger);
+        FolderPath.WarnIfUnused(options, logger);
+    }
+
+    /// <summary>Lets <paramref name="warn"/> log its warnings, or refuses them.</summary>
+    /// <exception cref="OptionsValidationException">The node is strict, and there is a warning.</exception>
+    public static void Report(bool isStrict, ILogger logger, Action<ILogger> warn)
+    {
+        if (!isStrict)
+        {
+            warn(logger);
+        }
+        else if (AsFailures(warn) is [_, ..] failures)
+        {
+            throw new OptionsValidationException(Options.DefaultName, typeof(DistCacheOptions), failures);
+        }
+    }
+
+    public static List<string> AsFailures(Action<ILogger> warn)
+    {
+        List<string> failures = [];
+        warn(new Collector(failures));
+        return failures;
+    }
+
+    private sealed class Collector(List<string> failures) : ILogger
+    {
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => null;
+
+        public bool IsEnabled(LogLevel logLevel) => true;
+
+        public void Log<TState>(
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        ) => failures.Add($"{formatter(state, exception)} With Strict, the node does not start until this is corrected.");
+    }
+}
+
+/// <summary>Checks the settings of a service that is created only at its first use. A strict node runs these checks before it joins.</summary>
+internal sealed record StartCheck(Action<IServiceProvider> Run);

@@ -1,0 +1,115 @@
+using System.Reflection;
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+
+namespace DistCache.Hosting;
+
+/// <summary>
+/// Keeps tests and developers away from the cluster, the folders and the certificates that a shared <c>appsettings.json</c> names. A strict
+/// node that would reach beyond this machine becomes a local cache there. A cluster on loopback addresses runs as it is configured.
+/// </summary>
+/// <param name="registrations">Shows which web server the application has.</param>
+/// <param name="services">The application's services.</param>
+internal sealed class Isolation(IServiceCollection registrations, IServiceProvider services) : IPostConfigureOptions<DistCacheOptions>
+{
+    /// <summary>Runs this step after all others, so that it sees the addresses that a test has put in place of the configured ones.</summary>
+    public static IOptionsFactory<DistCacheOptions> CreateFactory(IServiceCollection registrations, IServiceProvider services) =>
+        new OptionsFactory<DistCacheOptions>(
+            services.GetServices<IConfigureOptions<DistCacheOptions>>(),
+            services.GetServices<IPostConfigureOptions<DistCacheOptions>>().Append(new Isolation(registrations, services)),
+            services.GetServices<IValidateOptions<DistCacheOptions>>()
+        );
+
+    public static bool IsLoopback(string address) =>
+        PeerAddressRange.TryParse(address, out var range) && AdvertisedAddress.IsLoopback(range.Addresses.First());
+
+    /// <summary>A deployment can get into these two states by mistake.</summary>
+    public static void WarnIfLocal(DistCacheOptions options, ILogger logger)
+    {
+        if (options.LocalCause == LocalCause.NoSecret)
+        {
+            Log.LocalWithoutSecret(logger);
+        }
+        else if (options.LocalCause == LocalCause.NoListen)
+        {
+            Log.LocalWithoutListen(logger);
+        }
+    }
+
+    public void PostConfigure(string? name, DistCacheOptions options)
+    {
+        if (!options.Strict)
+        {
+            return;
+        }
+
+        var (cluster, isTest, isDevelopment) = (
+            options.Cluster,
+            IsTest(),
+            services.GetService<IHostEnvironment>()?.IsDevelopment() == true
+        );
+        if ((isTest || isDevelopment) && string.IsNullOrWhiteSpace(options.Secret))
+        {
+            // The shared file may have an empty value, which the deployment replaces.
+            options.Secret = null;
+        }
+
+        if (isTest)
+        {
+            // A test replaces the application's options on purpose.
+            options.Replaced.Clear();
+        }
+
+        if (cluster.Listen is null)
+        {
+            options.LocalCause ??= isTest || isDevelopment ? null : LocalCause.NoListen;
+        }
+        else if (ReachesOtherMachines(cluster) && (isTest || (isDevelopment && !HasCredentials(options))))
+        {
+            MakeLocal(options);
+            options.LocalCause = isTest ? LocalCause.Test : LocalCause.NoSecret;
+        }
+    }
+
+    /// <summary>An address that cannot be read stays, so that the validation reports it on the developer's machine already.</summary>
+    private static bool ReachesOtherMachines(ClusterOptions cluster) =>
+        PeerAddressRange.TryParse(cluster.Listen, out _) && !(IsLoopback(cluster.Listen!) && cluster.Seeds.All(IsLoopback));
+
+    private static bool HasCredentials(DistCacheOptions options) =>
+        (options.Secret ?? options.Cluster.SharedSecret) is not null
+        || options.Cluster.Tls.Provider is not null
+        || File.Exists(options.Cluster.Tls.CertificatePath);
+
+    private static void MakeLocal(DistCacheOptions options)
+    {
+        options.Cluster.MakeLocal();
+        (options.Persistence.Folder, options.Persistence.OnMissingMembers) = (null, OnMissingMembers.Wait);
+        (options.DiskTier.Folder, options.DiskTier.SizeLimit) = (null, null);
+        options.Replication.MinimumMembers = 1;
+    }
+
+    private bool IsTest() => HasTestServer() || IsRunByFactory();
+
+    private bool HasTestServer() =>
+        registrations.Any(static service =>
+            service.ServiceType == typeof(IHostLifetime)
+            && !service.IsKeyedService
+            && service.ImplementationType?.Namespace == "Microsoft.AspNetCore.TestHost"
+        );
+
+    /// <summary>
+    /// A <c>WebApplicationFactory</c> that uses Kestrel leaves no trace in the services. Its assembly alone proves nothing, because a
+    /// deployed application may load all assemblies of its folder. But a deployed application is the program of its process.
+    /// </summary>
+    private bool IsRunByFactory() =>
+        services.GetService<IWebHostEnvironment>() is { } web
+        && web.ApplicationName != Assembly.GetEntryAssembly()?.GetName().Name
+        && Array.Exists(AppDomain.CurrentDomain.GetAssemblies(), static loaded =>
+            loaded.GetName().Name == "Microsoft.AspNetCore.Mvc.Testing"
+        );
+}

@@ -1,0 +1,136 @@
+using System.Text;
+using DistCache.Hosting;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Tests.Replication;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace DistCache.Tests.Hosting;
+
+/// <summary>One round at a time, with a seed and a member whose replies the test chooses.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class AdmissionTests
+{
+    private static readonly Member Self = MemberAt("self");
+    private static readonly Member Other = MemberAt("other");
+    private static readonly Member Seed = MemberAt("seed");
+
+    private readonly ManualTime _time = new();
+    private readonly Replies _replies = new();
+    private readonly ScriptedMembership _membership = new(new(Self, [Self]), static (_, _) => default)
+    {
+        Seeds = new([Seed.Address], IsComplete: true),
+    };
+    private readonly Admission _admission;
+
+    public AdmissionTests() => _admission = new(_replies, _time, NullLogger.Instance);
+
+    [Test]
+    public async Task FirstNode_IsAdmitted_UnlessASeedRefuses([Values] FaultKind seed) =>
+        Assert.That(await IsAdmittedAsync(seed), Is.EqualTo(seed != FaultKind.Refused));
+
+    [Test]
+    public async Task Node_WhoseSeedsAreNotResolvedYet_Waits()
+    {
+        _membership.Seeds = null;
+
+        Assert.That(await IsAdmittedAsync(FaultKind.NotListening), Is.False);
+    }
+
+    [Test]
+    public async Task Node_ThatHasNotJoinedAnAnsweringSeed_Waits([Values] bool hasItsName)
+    {
+        _replies.OfSeed = new ExchangeReply([Seed.Record with { Identity = (hasItsName ? Self : Seed).Record.Identity }]);
+
+        await _admission.AskAsync(_membership);
+
+        Assert.That(_admission.Obstacle, Does.Contain("has not joined"));
+    }
+
+    [Test]
+    public async Task Refusal_OfASeedThatFallsSilent_CountsForAMinute([Values(FaultKind.TimedOut, FaultKind.Unreachable)] FaultKind silence)
+    {
+        await IsAdmittedAsync(FaultKind.Refused);
+
+        _time.Advance(TimeSpan.FromSeconds(59));
+        Assert.That(await IsAdmittedAsync(silence), Is.False);
+        _time.Advance(TimeSpan.FromSeconds(1));
+        Assert.That(await IsAdmittedAsync(silence), Is.True);
+    }
+
+    [Test]
+    public async Task Refusal_OfASeedThatIsNoLongerListed_CountsWhileTheListCannotBeRead([Values] bool isComplete)
+    {
+        await IsAdmittedAsync(FaultKind.Refused);
+
+        _membership.Seeds = new([], isComplete);
+
+        Assert.That(await IsAdmittedAsync(FaultKind.Refused), Is.EqualTo(isComplete));
+    }
+
+    [TestCase("{}", FaultKind.Refused, true)]
+    [TestCase("""{"admission":"unopposed"}""", FaultKind.Refused, false)]
+    [TestCase("""{"admission":"unopposed"}""", FaultKind.NotListening, true)]
+    [TestCase("""{"admission":"asking"}""", FaultKind.NotListening, false)]
+    [TestCase("""{"admission":"refused"}""", FaultKind.NotListening, false)]
+    public async Task Status_OfAMember_DecidesTogetherWithTheSeeds(string status, FaultKind seed, bool isAdmitted)
+    {
+        Meet(new StatusReply(Encoding.UTF8.GetBytes(status)));
+
+        Assert.That(await IsAdmittedAsync(seed), Is.EqualTo(isAdmitted));
+    }
+
+    [TestCase(FaultKind.Unsupported, false, true)]
+    [TestCase(FaultKind.TimedOut, false, false)]
+    [TestCase(FaultKind.TimedOut, true, true)]
+    [TestCase(FaultKind.Refused, true, false)]
+    public async Task Member_WithoutAStatus_IsWaitedFor_UnlessItWillNeverGiveOne(FaultKind fault, bool isHeldBack, bool isAdmitted)
+    {
+        Meet(new PeerFault(fault, "No status."), isHeldBack);
+
+        Assert.That(await IsAdmittedAsync(FaultKind.NotListening), Is.EqualTo(isAdmitted));
+    }
+
+    [Test]
+    public async Task Node_ThatNoMemberCanReach_IsNotAdmitted()
+    {
+        Meet(new StatusReply("{}"u8.ToArray()));
+        _membership.WasReached = false;
+
+        await _admission.AskAsync(_membership);
+
+        Assert.That(_admission.Obstacle, Does.Contain("Cluster.Advertise"));
+    }
+
+    private static Member MemberAt(string name) =>
+        new(new MemberRecord(new(NodeName.Parse(name), 1), 0, MemberState.Alive, new(name, 1), "", 1), IsSettled: true);
+
+    private void Meet(PeerReply reply, bool isHeldBack = false)
+    {
+        _replies.OfMember = reply;
+        _membership.Publish(new(Self, [Other with { IsHeldBack = isHeldBack }, Self]));
+    }
+
+    private async Task<bool> IsAdmittedAsync(FaultKind seed)
+    {
+        _replies.OfSeed = new PeerFault(seed, "The reason.");
+        await _admission.AskAsync(_membership);
+        return _admission.Obstacle is null;
+    }
+
+    private sealed class Replies : IPeerTransport
+    {
+        public event Action<PeerAddress>? Broken
+        {
+            add { }
+            remove { }
+        }
+
+        public PeerReply OfSeed { get; set; } = PeerFault.TimedOut;
+
+        public PeerReply OfMember { get; set; } = PeerFault.TimedOut;
+
+        public ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken) =>
+            new(to == Seed.Address ? OfSeed : OfMember);
+    }
+}

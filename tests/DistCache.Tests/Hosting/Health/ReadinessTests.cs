@@ -1,0 +1,171 @@
+using System.Net;
+using System.Net.Sockets;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+
+namespace DistCache.Tests.Hosting;
+
+/// <summary>Strict nodes on real ports. <see cref="AdmissionTests"/> has the orders of events that a network cannot be made to keep.</summary>
+[Category("Slow")]
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class ReadinessTests
+{
+    private static readonly string Secret = DistCacheSecrets.Create();
+    private static readonly string WrongSecret = DistCacheSecrets.Create();
+
+    private readonly List<IHost> _hosts = [];
+
+    [TearDown]
+    public async Task StopAsync()
+    {
+        await Task.WhenAll(_hosts.Select(static host => host.StopAsync()));
+        _hosts.ForEach(static host => host.Dispose());
+    }
+
+    [TestCase(false, null, false)]
+    [TestCase(false, true, true)]
+    [TestCase(true, null, true)]
+    [TestCase(true, false, false)]
+    public async Task Check_FollowsStrict_UnlessItIsSet(bool isStrict, bool? setting, bool isAdded)
+    {
+        var host = await StartAsync([], options =>
+            (options.Strict, options.Cluster.ReadinessCheck, options.Cluster.Listen) = (isStrict, setting, "")
+        );
+
+        var report = await ReadAsync(host);
+
+        Assert.That((report.Entries.ContainsKey("distcache-ready"), report.Status), Is.EqualTo((isAdded, HealthStatus.Healthy)));
+    }
+
+    [Test]
+    public async Task Node_IsReady_OnlyFromItsPortUntilItsStop()
+    {
+        using var taken = new TcpListener(IPAddress.Loopback, FreePorts.Take());
+        taken.Start();
+        var host = await StartAsync([], options => options.Cluster.Listen = taken.LocalEndpoint.ToString());
+        await AssertNotReadyAsync(host, "has no port");
+
+        taken.Stop();
+        await WaitUntilReadyAsync(host);
+
+        await host.StopAsync();
+        await AssertNotReadyAsync(host, "leaving");
+    }
+
+    [Test]
+    public async Task Node_ThatItsSeedRefuses_IsNeverReady_UntilThatSeedHasStopped(
+        [Values("secret", "name", "clear text", "TLS")] string mistake
+    )
+    {
+        var first = await StartAsync([], options => options.Strict = mistake != "TLS");
+        await WaitUntilReadyAsync(first);
+
+        var wrong = await StartAsync([first], options =>
+        {
+            // The start ends before the seed has answered.
+            options.Cluster.JoinTimeout = TimeSpan.Zero;
+            options.Secret = mistake == "secret" ? WrongSecret : Secret;
+            options.Cluster.Name += mistake == "name" ? "-other" : "";
+            options.Cluster.Encryption = mistake == "clear text" ? SecurityStage.Off : null;
+        });
+
+        await AssertNotReadyAsync(wrong, "A seed refuses this node");
+        await first.StopAsync();
+        await WaitUntilReadyAsync(wrong);
+    }
+
+    [Test]
+    public async Task Nodes_WithAWrongSecret_HoldEachOtherBack_ButNoRightNode()
+    {
+        var first = await StartAsync([]);
+        await WaitUntilReadyAsync(first);
+        var wrong = await StartAsync([first], static options => options.Secret = WrongSecret);
+        var follower = await StartAsync([wrong], static options => options.Secret = WrongSecret);
+
+        var right = await StartAsync([first, wrong, follower]);
+
+        await WaitUntilReadyAsync(right);
+        await AssertNotReadyAsync(follower, "a seed refuses the member");
+        await first.StopAsync();
+        Assert.That((await ReadAsync(right)).Status, Is.EqualTo(HealthStatus.Healthy));
+    }
+
+    [Test]
+    public async Task Nodes_ThatStartTogether_AllBecomeReady()
+    {
+        var first = FreePorts.TakeRange(3);
+        var range = $"127.0.0.1:{first}-{first + 2}";
+
+        var hosts = await Task.WhenAll(
+            Enumerable
+                .Range(first, 3)
+                .Select(port => StartAsync([], options =>
+                    {
+                        options.Cluster.Listen = $"127.0.0.1:{port}";
+                        options.Cluster.Seeds.Add(range);
+                    }))
+        );
+
+        await Task.WhenAll(hosts.Select(WaitUntilReadyAsync));
+    }
+
+    [Test]
+    public async Task Client_IsReadyFromItsFirstServerOn_AlsoWhenAllServersAreGone()
+    {
+        var address = $"127.0.0.1:{FreePorts.Take()}";
+        var client = await StartAsync([], options =>
+        {
+            (options.Cluster.Role, options.Cluster.JoinTimeout) = (ClusterRole.Client, TimeSpan.Zero);
+            options.Cluster.Seeds.Add(address);
+        });
+        await AssertNotReadyAsync(client, "has not reached a server");
+
+        var server = await StartAsync([], options =>
+            (options.Cluster.Listen, options.Secret, options.Cluster.SharedSecret) = (
+                address,
+                null,
+                DistCacheSecrets.DerivePeerSecret(Secret)
+            )
+        );
+        await WaitUntilReadyAsync(client);
+
+        await server.StopAsync();
+        await Wait.UntilAsync(async () => (await client.Services.HealthAsync(default)).Status == HealthStatus.Degraded);
+        Assert.That((await ReadAsync(client)).Status, Is.EqualTo(HealthStatus.Healthy));
+    }
+
+    private static Task<HealthReport> ReadAsync(IHost host) =>
+        host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync(static check => check.Tags.Contains("ready"));
+
+    private static Task WaitUntilReadyAsync(IHost host) =>
+        Wait.UntilAsync(async () => (await ReadAsync(host)).Status == HealthStatus.Healthy);
+
+    /// <summary>Waits for the reason, and fails if the node is ready before that.</summary>
+    private static Task AssertNotReadyAsync(IHost host, string reason) =>
+        Wait.UntilAsync(
+            async () =>
+            {
+                var entry = (await ReadAsync(host)).Entries["distcache-ready"];
+                Assert.That(entry.Status, Is.EqualTo(HealthStatus.Unhealthy));
+                return entry.Description!.Contains(reason, StringComparison.Ordinal);
+            },
+            $"the check says \"{reason}\""
+        );
+
+    private async Task<IHost> StartAsync(IHost[] seeds, Action<DistCacheOptions>? configure = null)
+    {
+        var listen = $"127.0.0.1:{FreePorts.Take()}";
+        var host = NodeRegistration.BuildHost(
+            seeds is [] ? null : string.Join(',', seeds.Select(static seed => seed.Services.Address())),
+            configure: options =>
+            {
+                (options.Strict, options.Secret, options.Cluster.Listen) = (true, Secret, listen);
+                configure?.Invoke(options);
+            }
+        );
+        _hosts.Add(host);
+        await host.StartAsync();
+        return host;
+    }
+}
