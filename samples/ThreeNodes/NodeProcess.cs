@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Reflection;
+using DistCache;
 
 namespace ThreeNodes;
 
@@ -16,6 +17,9 @@ internal sealed class NodeProcess : IAsyncDisposable
 {
     private const int LinesOfErrorKept = 20;
     private static readonly TimeSpan ExitTimeout = TimeSpan.FromSeconds(15);
+
+    /// <summary>The same for all nodes of this run. A real application takes it from its secret store.</summary>
+    private static readonly string Secret = DistCacheSecrets.Create();
 
     private readonly Process _process;
     private readonly Ledger _ledger;
@@ -145,6 +149,7 @@ internal sealed class NodeProcess : IAsyncDisposable
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
             RedirectStandardError = true,
+            Environment = { ["DistCache__Secret"] = Secret },
         };
         if (Path.GetFileNameWithoutExtension(executable).Equals("dotnet", StringComparison.OrdinalIgnoreCase))
         {

@@ -29,6 +29,8 @@ internal static class NodeProgram
         builder.Services.Configure<ConsoleLoggerOptions>(console => console.LogToStandardErrorThreshold = LogLevel.Trace);
         builder.Services.AddDistCache(options =>
         {
+            options.Strict = true;
+            options.Secret = builder.Configuration["DistCache:Secret"];
             options.Cluster.Name = "three-nodes";
             options.Cluster.NodeName = $"node-{arguments.Index + 1}";
             options.Cluster.Listen = $"127.0.0.1:{arguments.Ports[arguments.Index]}";

@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Security.Cryptography;
+using DistCache;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace WebApp;
@@ -12,7 +12,7 @@ internal static class FrontDoor
     public const string AllowedHosts = "localhost;127.0.0.1";
 
     /// <summary>The setting from which all instances derive the keys of their cookies and antiforgery tokens.</summary>
-    public const string Secret = "DistCache:DataProtection:Secret";
+    public const string Secret = "DistCache:Secret";
 
     private const int Instances = 3;
     private const int DefaultPort = 5080;
@@ -30,7 +30,7 @@ internal static class FrontDoor
         builder.Configuration["AllowedHosts"] = AllowedHosts;
 
         // A real application takes the secret from its secret store, and keeps it from one deployment to the next.
-        builder.Configuration[Secret] ??= Convert.ToBase64String(RandomNumberGenerator.GetBytes(32));
+        builder.Configuration[Secret] ??= DistCacheSecrets.Create();
         if (builder.Configuration["urls"] is null)
         {
             builder.WebHost.UseUrls($"http://127.0.0.1:{(IsFree(DefaultPort) ? DefaultPort : 0)}");

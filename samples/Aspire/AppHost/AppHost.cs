@@ -4,7 +4,9 @@ var builder = DistributedApplication.CreateBuilder(args);
 
 // All replicas get the same settings. Each takes the first free port of the range, and looks for the others on all its ports.
 var peers = builder.Configuration["Peers"] ?? "127.0.0.1:7620-7629";
-var secret = builder.AddParameter("cache-secret", new GenerateParameterDefault { MinLength = 32 }, secret: true);
+
+// 48 random letters and digits are 36 bytes in Base64.
+var secret = builder.AddParameter("cache-secret", new GenerateParameterDefault { MinLength = 48, Special = false }, secret: true);
 
 builder
     .AddProject<Projects.Notes>("notes")
@@ -12,7 +14,8 @@ builder
     .WithEnvironment("DistCache__Cluster__Name", "notes")
     .WithEnvironment("DistCache__Cluster__Listen", peers)
     .WithEnvironment("DistCache__Cluster__Seeds", peers)
-    .WithEnvironment("DistCache__Cluster__SharedSecret", secret)
+    .WithEnvironment("DistCache__Strict", "true")
+    .WithEnvironment("DistCache__Secret", secret)
     .WithHttpEndpoint(port: builder.Configuration.GetValue("Port", 5090))
     .WithHttpHealthCheck("/health");
 

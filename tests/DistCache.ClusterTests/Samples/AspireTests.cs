@@ -58,7 +58,11 @@ internal sealed partial class AspireTests
             AspireSample.Patience,
             () => Task.FromResult(string.Join('\n', owners.Select(static seen => $"{seen.Key} sees {string.Join(", ", seen.Value)}")))
         );
-        await Wait.UntilAsync(async () => await http.GetStringAsync("/health") == "Healthy");
+        await Wait.UntilAsync(async () =>
+        {
+            using var health = await http.GetAsync("/health");
+            return await health.Content.ReadAsStringAsync() == "Healthy";
+        });
     }
 
     private async Task AssertNoteIsSharedAsync(AspireSample sample)

@@ -118,7 +118,11 @@ internal sealed class ReadmeSampleTests
 
     private Task WaitUntilCopiedAsync(SampleInstance instance) =>
         Wait.UntilAsync(
-            async () => await _browser.GetStringAsync($"{instance.Url}/health") == "Healthy",
+            async () =>
+            {
+                using var response = await _browser.GetAsync($"{instance.Url}/health");
+                return await response.Content.ReadAsStringAsync() == "Healthy";
+            },
             "the other instance has a copy of everything"
         );
 }

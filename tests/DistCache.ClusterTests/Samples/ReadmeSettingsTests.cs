@@ -14,10 +14,12 @@ internal sealed class ReadmeSettingsTests
         using var json = new MemoryStream(Encoding.UTF8.GetBytes(ReadmeSample.BlockOf("jsonc", "\"DistCache\"")));
         using var services = new ServiceCollection()
             .AddDistCache(new ConfigurationBuilder().AddJsonStream(json).Build().GetSection("DistCache"))
-            .Services.BuildServiceProvider();
+            .Configure<DistCacheOptions>(static options => options.Secret = DistCacheSecrets.Create())
+            .BuildServiceProvider();
 
         var options = services.GetRequiredService<IOptions<DistCacheOptions>>().Value;
 
+        Assert.That(options.Strict, Is.True);
         Assert.That(options.Memory.SizeLimit, Is.EqualTo(512 << 20));
         Assert.That(options.Cluster.Seeds, Has.Count.EqualTo(2));
     }

@@ -1,11 +1,9 @@
-using System.Security.Cryptography;
-
 namespace DistCache.ClusterTests;
 
 /// <summary>One process of <see cref="ReadmeSample"/>, with a home directory of its own, as a container has; it is configured by its environment.</summary>
 internal sealed class SampleInstance : IAsyncDisposable
 {
-    private static readonly string Secret = Convert.ToBase64String(RandomNumberGenerator.GetBytes(32));
+    private static readonly string Secret = DistCacheSecrets.Create();
 
     private readonly DirectoryInfo _home = Directory.CreateTempSubdirectory("distcache-home-");
     private readonly ChildProcess _process;
@@ -20,7 +18,8 @@ internal sealed class SampleInstance : IAsyncDisposable
             {
                 ["HOME"] = _home.FullName,
                 ["ASPNETCORE_URLS"] = "http://127.0.0.1:0",
-                ["DistCache__DataProtection__Secret"] = Secret,
+                ["DistCache__Strict"] = "true",
+                ["DistCache__Secret"] = Secret,
                 ["DistCache__Cluster__Listen"] = Address,
                 ["DistCache__Cluster__Seeds__0"] = seed ?? Address,
                 ["Logging__LogLevel__Microsoft.AspNetCore"] = "Warning",
