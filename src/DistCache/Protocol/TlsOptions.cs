@@ -4,8 +4,8 @@ namespace DistCache;
 
 /// <summary>
 /// TLS for the connections between nodes: encryption, and authentication by certificates of a trusted authority. TLS is on if a certificate
-/// is set. Set one on every node of the cluster, because nodes with and without TLS cannot connect. Handshakes check at most once a second
-/// whether the files have changed. New connections then use the renewed certificate; existing ones stay open.
+/// is set. Set one on every node of the cluster; <see cref="Stage"/> turns TLS on in a running cluster. Handshakes check at most once a
+/// second whether the files have changed. New connections then use the renewed certificate; existing ones stay open.
 /// </summary>
 public sealed class TlsOptions
 {

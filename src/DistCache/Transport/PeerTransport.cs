@@ -119,6 +119,8 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         {
             await _server.DisposeAsync().ConfigureAwait(false);
         }
+
+        _context.Identities.Dispose();
     }
 
     private PeerConnection[] ConnectionsTo(PeerAddress address)

@@ -17,6 +17,9 @@ internal sealed class TransportContext(
     ILogger logger
 )
 {
+    private const string AlignSecrets =
+        "Give both nodes the same secret. In a running cluster, move Cluster.Authentication by one stage with each rolling restart.";
+
     private bool _hasPartner;
 
     public TransportSettings Settings { get; } = settings;
@@ -28,6 +31,8 @@ internal sealed class TransportContext(
     public TimeProvider Time { get; } = time;
 
     public ILogger Logger { get; } = logger;
+
+    public DerivedIdentities Identities { get; } = new(settings.Security.TlsSecrets);
 
     /// <summary>The running dials by their nonces, so that the server can detect a dial from this node itself.</summary>
     public ConcurrentDictionary<Guid, PeerConnector> Dials { get; } = new();
@@ -60,8 +65,8 @@ internal sealed class TransportContext(
         return timeout == Timeout.InfiniteTimeSpan || ticks >= long.MaxValue - now ? long.MaxValue : now + (long)ticks;
     }
 
-    public Hello CreateHello(PeerChannel channel, ReadOnlyMemory<byte> nonce) =>
-        new(TransportLimits.ProtocolVersion, Settings.Cluster, identity(), nonce, Clock.Current, channel, Settings.Secret is not null)
+    public Hello CreateHello(PeerChannel channel, ReadOnlyMemory<byte> nonce, bool hasSecret) =>
+        new(TransportLimits.ProtocolVersion, Settings.Cluster, identity(), nonce, Clock.Current, channel, hasSecret)
         {
             Features = Settings.Features,
             Application = Settings.Application,
@@ -69,7 +74,9 @@ internal sealed class TransportContext(
         };
 
     /// <summary>The checks that both sides apply to the peer's Hello. Only the first mismatch is reported.</summary>
-    public void Check(Hello hello)
+    /// <param name="hello">The peer's Hello.</param>
+    /// <param name="expectsSecret">Whether this stream must have proofs, or must have none.</param>
+    public void Check(Hello hello, bool expectsSecret)
     {
         if (hello.Cluster != Settings.Cluster)
         {
@@ -79,12 +86,12 @@ internal sealed class TransportContext(
             );
         }
 
-        if (hello.HasSecret != Settings.Secret is not null)
+        if (hello.HasSecret != expectsSecret)
         {
             throw ProtocolViolationException.WrongSecret(
                 hello.HasSecret
-                    ? "A shared secret, where this node has none (Cluster.SharedSecret)."
-                    : "No shared secret, where this node has one (Cluster.SharedSecret)."
+                    ? "A shared secret, where this node has none (Cluster.SharedSecret). " + AlignSecrets
+                    : "No shared secret, where this node has one (Cluster.SharedSecret). " + AlignSecrets
             );
         }
     }

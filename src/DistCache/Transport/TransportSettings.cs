@@ -6,8 +6,8 @@ namespace DistCache.Transport;
 /// <param name="Cluster">The cluster name. Peers with another cluster name are rejected.</param>
 internal sealed record TransportSettings(string Cluster)
 {
-    /// <summary>The shared secret as bytes; null if there is none.</summary>
-    public byte[]? Secret { get; init; }
+    /// <summary>The secrets and the kinds of TLS that this node sends and accepts.</summary>
+    public ConnectionPolicy Security { get; init; } = new();
 
     /// <summary>The features that this node announces in its Hello.</summary>
     public PeerFeatures Features { get; init; } = PeerFeatures.Batches | PeerFeatures.Changes;
@@ -39,9 +39,6 @@ internal sealed record TransportSettings(string Cluster)
 
     /// <summary>The result of the gRPC health check: true if the node has joined and is not leaving.</summary>
     public Func<bool> IsServing { get; init; } = static () => true;
-
-    /// <summary>The certificates; null for plain text.</summary>
-    public TlsCredentials? Tls { get; init; }
 
     /// <summary>The keep-alive timing, which decides how soon a cut is detected on an idle connection.</summary>
     public KeepAlive KeepAlive { get; init; } = KeepAlive.Default;

@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Hosting;
 using DistCache.Protocol;
 using DistCache.Transport;
 using Microsoft.Extensions.Logging;
@@ -54,10 +55,18 @@ internal sealed class TestNode : IPeerHandler, IAsyncDisposable
     {
         time ??= TimeProvider.System;
         logger ??= NullLogger.Instance;
+        var key = secret is null ? null : System.Text.Encoding.UTF8.GetBytes(secret);
         var settings = new TransportSettings(cluster)
         {
-            Secret = secret is null ? null : System.Text.Encoding.UTF8.GetBytes(secret),
-            Tls = tls is null ? null : new TlsCredentials(tls, time, logger),
+            Security = new ConnectionPolicy
+            {
+                SentKind = tls is null ? ConnectionKind.ClearText : ConnectionKind.CertificateTls,
+                SentSecret = key,
+                AcceptsClearText = tls is null,
+                RequiresProof = key is not null,
+                ProofSecrets = key is null ? [] : [key],
+                Certificates = tls is null ? null : new TlsCredentials(tls, time, logger),
+            },
             KeepAlive = keepAlive ?? KeepAlive.Default,
         };
         return new TestNode(name, settings, clockTime ?? TimeProvider.System, time, logger);
@@ -77,6 +86,17 @@ internal sealed class TestNode : IPeerHandler, IAsyncDisposable
     {
         var node = Create(name, cluster, secret, clockTime, time, tls, logger, keepAlive);
         node.Address = await node.Transport.StartAsync(new PeerAddress("127.0.0.1", port), CancellationToken.None);
+        return node;
+    }
+
+    /// <summary>A node with the security that these options give.</summary>
+    public static async Task<TestNode> StartAsync(DistCacheOptions options, ILogger? logger = null, TimeProvider? time = null)
+    {
+        time ??= TimeProvider.System;
+        logger ??= NullLogger.Instance;
+        var settings = new TransportSettings("test") { Security = new PeerSecurity(options).ToPolicy(time, logger) };
+        var node = new TestNode("node", settings, TimeProvider.System, time, logger);
+        node.Address = await node.Transport.StartAsync(new PeerAddress("127.0.0.1", 0), CancellationToken.None);
         return node;
     }
 

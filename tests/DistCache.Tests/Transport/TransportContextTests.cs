@@ -15,14 +15,7 @@ public sealed class TransportContextTests
         var clock = new HybridClock(time);
         var ahead = (ulong)time.GetUtcNow().AddHours(23).ToUnixTimeMilliseconds() << HybridClock.CounterBits;
         var self = new NodeIdentity(NodeName.Parse("self"), 1);
-        var context = new TransportContext(
-            new TransportSettings("shop") { Secret = new byte[16] },
-            () => self,
-            clock,
-            null!,
-            time,
-            NullLogger.Instance
-        );
+        var context = new TransportContext(new TransportSettings("shop"), () => self, clock, null!, time, NullLogger.Instance);
         var hello = new Hello(
             TransportLimits.ProtocolVersion,
             "shop",
@@ -34,11 +27,11 @@ public sealed class TransportContextTests
         );
         if (hasSecret)
         {
-            context.Check(hello);
+            context.Check(hello, expectsSecret: true);
         }
         else
         {
-            Assert.That(() => context.Check(hello), Throws.InstanceOf<ProtocolViolationException>());
+            Assert.That(() => context.Check(hello, expectsSecret: true), Throws.InstanceOf<ProtocolViolationException>());
         }
 
         Assert.That(clock.Current, Is.LessThan(ahead));

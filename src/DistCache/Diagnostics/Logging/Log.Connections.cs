@@ -66,4 +66,7 @@ internal static partial class Log
             + "certificates of one issuing authority only, trust that one instead of its root (Cluster.Tls.AuthorityPath)."
     )]
     public static partial void RootTrusted(ILogger logger, string roots);
+
+    [LoggerMessage(523, LogLevel.Warning, "{Change}")]
+    public static partial void SecurityChangeUnfinished(ILogger logger, string change);
 }

@@ -15,7 +15,6 @@ namespace DistCache.Hosting;
 internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOptions>
 {
     private const int MaximumNameLength = 64;
-    private const int MinimumSecretLength = 16;
     private const int MaximumReplicaCount = 7;
     private const int MaximumMembers = 256;
 
@@ -30,6 +29,7 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         CheckNear(options.Near, options.Memory.SizeLimit, failures);
         CheckReplication(options.Replication, failures);
         CheckHybrid(options.Hybrid, failures);
+        failures.AddRange(PeerSecurityValidator.FindFailures(options));
         failures.AddRange(ClientSettings.FindFailures(options));
         failures.AddRange(DiskTierSettings.FindFailures(options));
         failures.AddRange(SecretSettings.FindFailures(options));
@@ -85,14 +85,6 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         if (cluster.Zone is null || cluster.Zone.Length > MemberRecord.MaximumZoneLength)
         {
             failures.Add($"Cluster.Zone is \"{cluster.Zone}\"; it must have at most {MemberRecord.MaximumZoneLength} characters.");
-        }
-
-        if (cluster.SharedSecret is { Length: < MinimumSecretLength })
-        {
-            // Leave out the secret, because the message appears in logs.
-            failures.Add(
-                $"Cluster.SharedSecret has {cluster.SharedSecret.Length} characters; it must have at least {MinimumSecretLength}."
-            );
         }
 
         CheckTls(cluster.Tls, failures);

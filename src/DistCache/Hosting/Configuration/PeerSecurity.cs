@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using DistCache.Protocol;
 using DistCache.Transport;
+using Microsoft.Extensions.Logging;
 
 namespace DistCache.Hosting;
 
@@ -69,7 +70,7 @@ internal sealed class PeerSecurity
                 + "When all nodes have these settings, take the next step of the change."
             : null;
 
-    /// <summary>How this node opens connections, for operators. A peer must have all of these among its <see cref="AcceptedWays"/>.</summary>
+    /// <summary>How this node opens connections. A peer must have all of these among its <see cref="AcceptedWays"/>.</summary>
     public IReadOnlyList<string> SentWays => [Describe(SentKind), SentSecret is { } secret ? Describe(secret) : NoSecret];
 
     /// <summary>What the port accepts, in the words of <see cref="SentWays"/> and in a fixed order.</summary>
@@ -88,6 +89,19 @@ internal sealed class PeerSecurity
     private string? SentSecret => Authentication >= SecurityStage.Sent ? Secret : null;
 
     private IEnumerable<string> ProofSecrets => Authentication == SecurityStage.Off ? [] : AllSecrets;
+
+    /// <summary>Reduces valid options to what the transport needs. A weak secret never gets a TLS identity.</summary>
+    public ConnectionPolicy ToPolicy(TimeProvider time, ILogger logger) =>
+        new()
+        {
+            SentKind = SentKind,
+            SentSecret = SentSecret is { } secret ? Encoding.UTF8.GetBytes(secret) : null,
+            AcceptsClearText = AcceptsClearText,
+            RequiresProof = Authentication == SecurityStage.Required,
+            ProofSecrets = [.. ProofSecrets.Select(Encoding.UTF8.GetBytes)],
+            TlsSecrets = Accepts(ConnectionKind.DerivedTls) ? [.. AllSecrets.Where(IsStrong).Select(Encoding.UTF8.GetBytes)] : [],
+            Certificates = Accepts(ConnectionKind.CertificateTls) ? new TlsCredentials(_cluster.Tls, time, logger) : null,
+        };
 
     private IEnumerable<string> ListUnfinished()
     {

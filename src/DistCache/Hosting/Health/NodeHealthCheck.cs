@@ -94,6 +94,16 @@ internal sealed class NodeHealthCheck(
             description += $" {lockProblem}";
         }
 
+        if (
+            options.Value.Cluster.Listen is not null
+            && life.Phase != NodePhase.Unused
+            && new PeerSecurity(options.Value).UnfinishedChange is { } change
+        )
+        {
+            status = status == HealthStatus.Healthy ? HealthStatus.Degraded : status;
+            description += $" {change}";
+        }
+
         var waiting = string.Join(
             ", ",
             sources.Where(static source => source.Writer.Count > 0).Select(static source => $"{source.Writer.Count} keys of {source.Name}")

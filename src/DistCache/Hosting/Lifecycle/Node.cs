@@ -1,6 +1,5 @@
 using System.Reflection;
 using System.Runtime.CompilerServices;
-using System.Text;
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
@@ -156,9 +155,14 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
         var cluster = Options.Cluster;
         var bound = await PeerPort.OpenAsync(PeerAddressRange.Parse(cluster.Listen!), ListenAsync, cancellationToken).ConfigureAwait(false);
-        if (IsOpen(cluster, bound))
+        if (IsOpen(Options, bound))
         {
             Log.OpenPort(Logger, bound);
+        }
+
+        if (new PeerSecurity(Options).UnfinishedChange is { } change)
+        {
+            Log.SecurityChangeUnfinished(Logger, change);
         }
 
         await Engine.Lifecycle.StartAsync(CreateMembershipAsync, cancellationToken).ConfigureAwait(false);
@@ -250,9 +254,8 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
 
     /// <summary>True if other machines may reach the port and clients need not authenticate.</summary>
-    internal static bool IsOpen(ClusterOptions cluster, PeerAddress bound) =>
-        !AdvertisedAddress.IsLoopback(bound)
-        && cluster is { SharedSecret: null } and not { Tls: { IsOn: true, RequireClientCertificate: true } };
+    internal static bool IsOpen(DistCacheOptions options, PeerAddress bound) =>
+        !AdvertisedAddress.IsLoopback(bound) && new PeerSecurity(options).IsOpen;
 
     /// <summary>The one line of a normal start. It has all that an operator needs if the node has not found the other nodes.</summary>
     private void LogStart(PeerAddress bound)
@@ -313,7 +316,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         var persistence = Options.Persistence.Folder is null ? PeerFeatures.None : PeerFeatures.Persistence;
         return new TransportSettings(cluster.Name)
         {
-            Secret = new PeerSecurity(Options).Secret is { } secret ? Encoding.UTF8.GetBytes(secret) : null,
+            Security = new PeerSecurity(Options).ToPolicy(_time, Logger),
             Features =
                 PeerFeatures.Batches
                 | PeerFeatures.Changes
@@ -330,7 +333,6 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
                 | (cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)
                 | Quorum.FeaturesOf(Options.Replication.WriteAck)
                 | persistence,
-            Tls = cluster.Tls is { IsOn: true } tls ? new TlsCredentials(tls, _time, Logger) : null,
             Application = Shorten(application),
             IsClusterNamed = cluster.Name != ClusterOptions.DefaultName,
             ResolveSeeds = _seedHashes.ResolveAsync,

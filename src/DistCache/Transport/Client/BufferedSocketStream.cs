@@ -14,10 +14,10 @@ internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket
     private int _start;
     private int _end;
     private long _writes;
-    private volatile bool _hasHeard;
+    private volatile int _firstByte = -1;
 
-    /// <summary>True once at least one byte has arrived from the peer.</summary>
-    public bool HasHeard => _hasHeard;
+    /// <summary>The first byte that the peer has sent; null while it has sent nothing.</summary>
+    public byte? FirstByte => _firstByte < 0 ? null : (byte)_firstByte;
 
     /// <summary>The number of writes to the socket so far.</summary>
     public long Writes => Volatile.Read(ref _writes);
@@ -35,7 +35,11 @@ internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket
     private async ValueTask<int> FillAsync(Memory<byte> buffer, CancellationToken cancellationToken)
     {
         var read = await base.ReadAsync(_bytes, cancellationToken).ConfigureAwait(false);
-        _hasHeard |= read > 0;
+        if (_firstByte < 0 && read > 0)
+        {
+            _firstByte = _bytes[0];
+        }
+
         (_start, _end) = (0, read);
         return Take(buffer.Span);
     }

@@ -14,6 +14,10 @@ namespace DistCache.Transport;
 /// </summary>
 internal sealed class PeerConnector(TransportContext context, PeerAddress address, PeerChannel channel) : IDisposable
 {
+    /// <summary>The error codes of HTTP/2 with which a stopping server turns a stream away.</summary>
+    private const long NoError = 0;
+    private const long RefusedStream = 7;
+
     private static readonly HttpRequestOptionsKey<PeerConnector> Key = new(nameof(PeerConnector));
 
     private readonly byte[] _nonce = RandomNumberGenerator.GetBytes(Hello.NonceBytes);
@@ -29,6 +33,8 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     public bool IsSelf { get; set; }
 
     public IAsyncStreamReader<Batch> Replies => _call!.ResponseStream;
+
+    private ConnectionKind Kind => context.Settings.Security.SentKind;
 
     /// <summary>
     /// Creates the HTTP handler that all connections of a node share. Each handler checks for idle connections about once a second, so a
@@ -65,7 +71,14 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         }
         catch (Exception exception)
         {
-            return (null, ToFault(exception));
+            // Seeds are dialled on the control channel. Calls on the other channels must fail without delay.
+            var fault = ToFault(exception);
+            var isMismatch =
+                channel == PeerChannel.Control
+                && _socket is { FirstByte: null }
+                && !_lifetime.IsCancellationRequested
+                && await SilentPort.SpeaksOnlyOtherProtocolAsync(address, Kind, _lifetime.Token).ConfigureAwait(false);
+            return (null, isMismatch ? FirstByte.Mismatch(address, Kind) : fault);
         }
         finally
         {
@@ -122,7 +135,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     private async Task<Hello> GreetAsync()
     {
         // The HTTP client pools connections by host, so a unique host name gives this dial a connection of its own.
-        var scheme = context.Settings.Tls is null ? "http" : "https";
+        var scheme = Kind == ConnectionKind.ClearText ? "http" : "https";
         var grpc = GrpcChannel.ForAddress(
             $"{scheme}://connection-{Guid.NewGuid()}",
             new GrpcChannelOptions
@@ -134,7 +147,8 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         );
         _call = grpc.CreateCallInvoker()
             .AsyncDuplexStreamingCall(PeerService.Exchange, null, new CallOptions(cancellationToken: _lifetime.Token));
-        var own = context.CreateHello(channel, _nonce);
+        var secret = context.Settings.Security.SentSecret;
+        var own = context.CreateHello(channel, _nonce, hasSecret: secret is not null);
         await SendAsync(new Batch(ControlCodec.Write(own))).ConfigureAwait(false);
 
         var peer = ControlCodec.ReadHello(await ReadAsync().ConfigureAwait(false));
@@ -148,8 +162,8 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             throw ProtocolViolationException.Malformed($"The peer answers for the channel {peer.Channel}, where {channel} was dialled.");
         }
 
-        context.Check(peer);
-        if (context.Settings.Secret is { } secret)
+        context.Check(peer, expectsSecret: own.HasSecret);
+        if (secret is not null)
         {
             await SendAsync(new Batch(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByDialler(secret, own, peer))))
                 .ConfigureAwait(false);
@@ -183,15 +197,20 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
                 FaultKind.TimedOut,
                 $"{address} did not complete the handshake within {TransportLimits.HandshakeTimeout.TotalSeconds} s."
             ),
+            _ when Kind == ConnectionKind.ClearText && _socket is { FirstByte: FirstByte.TlsAlert } => FirstByte.Mismatch(address, Kind),
             RpcException { Status.DebugException: null } end => ToFault(end.Status),
             _ when Find<SocketException>(exception) is { SocketErrorCode: SocketError.ConnectionRefused } => new PeerFault(
                 FaultKind.NotListening,
                 $"{address} refuses connections: nothing listens there."
             ),
-            _ when _socket is { HasHeard: false } => new PeerFault(
+            _ when _socket is { FirstByte: null } => new PeerFault(
                 FaultKind.Unreachable,
-                $"{address} closed the connection without a word: it is closing, has too many connections, or expects TLS (Cluster.Tls)."
+                $"{address} closed the connection without a word: it is closing, has too many connections, "
+                    + "is a proxy without a node, or is a node of an earlier release that differs in TLS (Cluster.Tls)."
             ),
+
+            // A server that has shown this node's derived key also accepts that key.
+            _ when _tls is { IsAccepted: false } && Kind == ConnectionKind.DerivedTls => ClosedEarly(),
             _ when _tls is { IsAccepted: false } => new PeerFault(
                 FaultKind.Refused,
                 $"{address} closed the connection after TLS was agreed on. If it does not take this node's certificate, its log says why."
@@ -205,6 +224,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
                 FaultKind.Unreachable,
                 $"{address} cannot be reached: {socket.Message}"
             ),
+            _ when IsEndOfHttp2(exception) => ClosedEarly(),
 
             // A node resets a refused stream right after its status. If HAProxy reads both at once, it passes on only the reset.
             _ when _hasSentProof && Find<HttpProtocolException>(exception) is not null => new PeerFault(
@@ -218,6 +238,17 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
                     + $"{((exception as RpcException)?.Status.DebugException ?? exception).Message}"
             ),
         };
+
+    private PeerFault ClosedEarly() => new(FaultKind.Unreachable, $"{address} closed the connection during the handshake.");
+
+    /// <summary>True if the peer has spoken HTTP/2, and has then gone away without an objection, as a stopping node does.</summary>
+    private bool IsEndOfHttp2(Exception exception) =>
+        (_tls is not null || _socket is { FirstByte: FirstByte.Http2Server })
+        && (
+            Find<HttpProtocolException>(exception) is { } error
+                ? error.ErrorCode is NoError or RefusedStream
+                : Find<IOException>(exception) is not null
+        );
 
     private static T? Find<T>(Exception? exception)
         where T : Exception
@@ -250,12 +281,12 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         // Close the socket explicitly, or the HTTP client would keep it in its pool.
         _lifetime.Token.OnCancel(static stream => ((Stream)stream!).Dispose(), _socket);
         context.Connected?.Invoke(((IPEndPoint)socket.LocalEndPoint!).Address, true);
-        if (context.Settings.Tls is not { } tls)
+        if (Kind == ConnectionKind.ClearText)
         {
             return _socket;
         }
 
-        var secured = await TlsHandshake.DialAsync(tls, _socket, address, either.Token).ConfigureAwait(false);
+        var secured = await TlsHandshake.DialAsync(context, _socket, address, either.Token).ConfigureAwait(false);
         _tls = secured;
         return secured;
     }

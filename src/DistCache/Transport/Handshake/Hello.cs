@@ -11,7 +11,7 @@ namespace DistCache.Transport;
 /// </param>
 /// <param name="Clock">The sender's hybrid clock.</param>
 /// <param name="Channel">The channel that the client wants the connection for. The server repeats it.</param>
-/// <param name="HasSecret">The sender has a shared secret: it will send a proof, and expects the peer's proof.</param>
+/// <param name="HasSecret">The sender will send a proof of a secret on this stream, and expects the peer's proof.</param>
 internal sealed record Hello(
     uint Protocol,
     string Cluster,

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Pipelines;
 using System.Security.Cryptography;
-using DistCache.Protocol;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 
@@ -35,22 +34,27 @@ internal static class ServerHandshake
                 throw ProtocolViolationException.Mismatch("self", "The dialler and the listener are one node.");
             }
 
-            context.Check(dialler);
-            if (context.Settings.Secret is not { } secret)
+            // While a proof is accepted but not required, the client chooses. A client that has announced a proof must give a right one.
+            var security = context.Settings.Security;
+            context.Check(dialler, expectsSecret: security.RequiresProof || (dialler.HasSecret && security.ProofSecrets.Count > 0));
+            if (!dialler.HasSecret)
             {
                 // Accept before sending the Hello, because the connection may decide this node's address and name.
                 await AcceptAsync(dialler).ConfigureAwait(false);
-                await replies.WriteAsync(new Batch(ControlCodec.Write(CreateHello(dialler.Channel)))).ConfigureAwait(false);
+                await replies.WriteAsync(new Batch(ControlCodec.Write(CreateHello(dialler)))).ConfigureAwait(false);
                 return dialler;
             }
 
-            var own = CreateHello(dialler.Channel);
+            var own = CreateHello(dialler);
             await replies.WriteAsync(new Batch(ControlCodec.Write(own))).ConfigureAwait(false);
             var proof = ControlCodec.ReadProof(await ReadAsync().ConfigureAwait(false));
-            if (!CryptographicOperations.FixedTimeEquals(proof.Span, SharedSecretProof.ByDialler(secret, dialler, own)))
-            {
-                throw ProtocolViolationException.WrongSecret("The shared secret is another one (Cluster.SharedSecret).");
-            }
+            var secret = security.ProofSecrets.FirstOrDefault(accepted =>
+                CryptographicOperations.FixedTimeEquals(proof.Span, SharedSecretProof.ByDialler(accepted, dialler, own))
+            )
+                ?? throw ProtocolViolationException.WrongSecret(
+                    "The shared secret is another one (Cluster.SharedSecret). Give both nodes the same Secret or Cluster.SharedSecret. "
+                        + "To change the secret, first add it to AcceptedSecrets on all nodes."
+                );
 
             await AcceptAsync(dialler).ConfigureAwait(false);
             await replies
@@ -67,7 +71,8 @@ internal static class ServerHandshake
             );
         }
 
-        Hello CreateHello(PeerChannel channel) => context.CreateHello(channel, RandomNumberGenerator.GetBytes(Hello.NonceBytes));
+        Hello CreateHello(Hello dialler) =>
+            context.CreateHello(dialler.Channel, RandomNumberGenerator.GetBytes(Hello.NonceBytes), dialler.HasSecret);
 
         // Must not run before the proof: only an authenticated member may move this node's clock or decide its address.
         async Task AcceptAsync(Hello dialler)

@@ -25,11 +25,12 @@ internal sealed class PeerServer : IAsyncDisposable
     /// <summary>How long a stopping server waits for its connections to close. Connections that remain are aborted.</summary>
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(2);
 
-    /// <summary>The first byte of a TLS connection. HTTP/2 in plain text begins with a 'P'.</summary>
-    private const byte TlsHandshakeRecord = 0x16;
-
     private const string NoRequest = "It closed without a request over HTTP/2.";
     private const string NoTls = "It closed without a request over HTTP/2 and TLS: it may not take this node's certificate.";
+
+    private const string Neither = "It speaks neither TLS nor HTTP/2.";
+    private const string UnexpectedTls = "It speaks TLS, which is not set up here (Cluster.Tls). " + FirstByte.AlignStages;
+    private const string UnexpectedClearText = "It speaks plain text, where TLS is expected (Cluster.Tls). " + FirstByte.AlignStages;
 
     private static readonly string TooMany =
         $"More than {TransportLimits.Connections} connections, or {TransportLimits.OpenConnections} with those that have to go.";
@@ -94,7 +95,8 @@ internal sealed class PeerServer : IAsyncDisposable
         try
         {
             // Load the certificates now. If a later reload fails, handshakes keep using these.
-            context.Settings.Tls?.Current();
+            context.Settings.Security.Certificates?.Current();
+            context.Identities.Load();
             var endPoint = await ResolveAsync(listen, cancellationToken).ConfigureAwait(false);
             server = await CreateAsync(context, endPoint, listen.Host).ConfigureAwait(false);
             var application = new PeerApplication(context, server._application);
@@ -184,18 +186,23 @@ internal sealed class PeerServer : IAsyncDisposable
         {
             _listener = listener;
             listener.Protocols = HttpProtocols.Http2;
-            listener.Use(next => connection => AdmitAsync(connection, next));
-            if (_context.Settings.Tls is { } tls)
+
+            // Kestrel's TLS covers a whole listener. Clear text skips it, and goes to the step behind it.
+            ConnectionDelegate? http2 = null;
+            listener.Use(tls => connection => AdmitAsync(connection, tls, http2!));
+            if (_context.Settings.Security.AcceptsTls)
             {
-                TlsHandshake.Serve(listener, tls);
+                TlsHandshake.Serve(listener, _context);
             }
+
+            listener.Use(next => http2 = next);
         });
     }
 
     /// <summary>
     /// Enforces the connection limit, and reports connections that end without any request, because their clients do not speak HTTP/2.
     /// </summary>
-    private async Task AdmitAsync(ConnectionContext connection, ConnectionDelegate next)
+    private async Task AdmitAsync(ConnectionContext connection, ConnectionDelegate tls, ConnectionDelegate http2)
     {
         if (IsFull(Interlocked.Increment(ref _connections), _unauthenticated.Leaving))
         {
@@ -207,15 +214,40 @@ internal sealed class PeerServer : IAsyncDisposable
 
         using var newcomer = new UnauthenticatedConnection(connection, _unauthenticated, _context.Time);
         connection.Features.Set(newcomer);
+        var security = _context.Settings.Security;
+        var isPlain = security.AcceptsClearText;
         try
         {
             var heartbeat = connection.Features.GetRequiredFeature<IConnectionHeartbeatFeature>();
             connection.Features.Set<IConnectionHeartbeatFeature>(
                 new ServerKeepAlive(newcomer, heartbeat, _context.Time, _context.Settings.KeepAlive.Timeout)
             );
-            if (await SpeaksExpectedProtocolAsync(newcomer).ConfigureAwait(false))
+            var first = await PeekAsync(newcomer).ConfigureAwait(false);
+            switch (first)
             {
-                await next(connection).ConfigureAwait(false);
+                case null:
+                    newcomer.IsProbe = newcomer.Flaw is null;
+                    break;
+                case FirstByte.TlsHandshake when security.AcceptsTls:
+                    isPlain = false;
+                    await tls(connection).ConfigureAwait(false);
+                    break;
+                case FirstByte.TlsHandshake:
+                    newcomer.Flaw ??= UnexpectedTls;
+                    await TurnAwayAsync(connection, FirstByte.OnlyClearText).ConfigureAwait(false);
+                    break;
+                case not null when security.AcceptsClearText:
+                    // Kestrel rejects all but HTTP/2, and tells a client of HTTP/1.1 why.
+                    newcomer.Flaw ??= first == FirstByte.Http2Client ? null : Neither;
+                    await http2(connection).ConfigureAwait(false);
+                    break;
+                case FirstByte.Http2Client:
+                    newcomer.Flaw ??= UnexpectedClearText;
+                    await TurnAwayAsync(connection, FirstByte.OnlyTls).ConfigureAwait(false);
+                    break;
+                default:
+                    newcomer.Flaw ??= Neither;
+                    break;
             }
         }
         finally
@@ -223,7 +255,6 @@ internal sealed class PeerServer : IAsyncDisposable
             Interlocked.Decrement(ref _connections);
             if (!newcomer.IsAccepted && !_context.Closing.IsCancellationRequested && (newcomer.Flaw is not null || !newcomer.HasRequested))
             {
-                var isPlain = _context.Settings.Tls is null;
                 Refused(
                     connection,
                     newcomer.HasRequested ? "unproved"
@@ -236,23 +267,25 @@ internal sealed class PeerServer : IAsyncDisposable
         }
     }
 
-    /// <summary>Tells TLS from plain text by the first byte, so that the log can say which side lacks the TLS settings.</summary>
-    private async Task<bool> SpeaksExpectedProtocolAsync(UnauthenticatedConnection connection)
+    /// <summary>Returns the client's first byte, and leaves it unread; null if the connection ends before.</summary>
+    private static async Task<byte?> PeekAsync(UnauthenticatedConnection connection)
     {
-        var first = await connection.Input.ReadAsync().ConfigureAwait(false);
-        var isEmpty = first.Buffer.IsEmpty;
-        var isTls = !isEmpty && first.Buffer.FirstSpan[0] == TlsHandshakeRecord;
-        connection.Input.AdvanceTo(first.Buffer.Start);
-        if (isEmpty || isTls == _context.Settings.Tls is not null)
-        {
-            connection.IsProbe = isEmpty && connection.Flaw is null;
-            return !isEmpty;
-        }
+        var buffer = (await connection.Input.ReadAsync().ConfigureAwait(false)).Buffer;
+        byte? first = buffer.IsEmpty ? null : buffer.FirstSpan[0];
+        connection.Input.AdvanceTo(buffer.Start);
+        return first;
+    }
 
-        connection.Flaw ??= isTls
-            ? "It speaks TLS, which is not set up here (Cluster.Tls)."
-            : "It speaks plain text, where TLS is expected (Cluster.Tls).";
-        return false;
+    /// <summary>
+    /// Answers, and reads on until the client closes the connection or a limit of unauthenticated connections ends it. Closing a socket
+    /// with unread bytes would reset the connection, and the client could lose the answer.
+    /// </summary>
+    private async Task TurnAwayAsync(ConnectionContext connection, ReadOnlyMemory<byte> answer)
+    {
+        await connection.Transport.Output.WriteAsync(answer).ConfigureAwait(false);
+        await connection
+            .Transport.Input.CopyToAsync(Stream.Null, _context.Closing.Token)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     private void Refused(ConnectionContext connection, string cause, string reason, bool isLogged = true)

@@ -50,10 +50,11 @@ internal sealed class PeerService(TransportContext context) : IServiceMethodProv
     private async Task ExchangeAsync(IAsyncStreamReader<Batch> requests, IServerStreamWriter<Batch> replies, ServerCallContext call)
     {
         var http = call.GetHttpContext();
+        Hello? dialler = null;
         try
         {
             var stream = http.Features.GetRequiredFeature<UnauthenticatedStream>();
-            var dialler = await ServerHandshake.GreetAsync(context, stream, requests, replies, http).ConfigureAwait(false);
+            dialler = await ServerHandshake.GreetAsync(context, stream, requests, replies, http).ConfigureAwait(false);
             await new ServerStream(context, http, requests, replies, dialler).RunAsync().ConfigureAwait(false);
         }
         catch (Exception exception) when (ProtocolViolationException.OfStream(exception) is { } violation)
@@ -65,6 +66,10 @@ internal sealed class PeerService(TransportContext context) : IServiceMethodProv
             }
 
             throw new RpcException(new Status(violation.Status, violation.Message));
+        }
+        catch (OperationCanceledException) when (dialler is null && context.Closing.IsCancellationRequested)
+        {
+            // The client gets the status below. It would take a reset during the handshake for a refusal.
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException or InvalidOperationException)
         {

@@ -195,7 +195,7 @@ public sealed class TlsOptionsTests
         options.Cluster.SharedSecret = hasSecret ? "a secret of more than 16 characters" : null;
         options.Cluster.Tls.RequireClientCertificate = isMutual;
 
-        Assert.That(Node.IsOpen(options.Cluster, new PeerAddress(host, 7_600)), Is.EqualTo(isOpen));
+        Assert.That(Node.IsOpen(options, new PeerAddress(host, 7_600)), Is.EqualTo(isOpen));
     }
 
     private static string KeyOf(X509Certificate2 certificate) => certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem();

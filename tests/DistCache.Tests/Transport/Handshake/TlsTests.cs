@@ -185,8 +185,7 @@ internal sealed class TlsTests
 
         var fault = await here.SendAsync(there, TestNode.Read("key"), TimeSpan.FromSeconds(4));
 
-        Assert.That(fault, Is.TypeOf<PeerFault>());
-        Assert.That(((PeerFault)fault).Reason, Does.Contain("expects TLS (Cluster.Tls)"));
+        AssertRefused(fault, "expects TLS, but this node sends clear text");
         Assert.That(
             () => Logged("speaks plain text, where TLS is expected (Cluster.Tls)"),
             Is.True.After(Patience.Milliseconds, 10),
@@ -202,7 +201,7 @@ internal sealed class TlsTests
 
         var fault = await here.SendAsync(there, TestNode.Read("key"), TimeSpan.FromSeconds(4));
 
-        AssertRefused(fault, "Is Cluster.Tls set there?");
+        AssertRefused(fault, "accepts only clear text");
         Assert.That(
             () => Logged("It speaks TLS, which is not set up here (Cluster.Tls)"),
             Is.True.After(Patience.Milliseconds, 10),
