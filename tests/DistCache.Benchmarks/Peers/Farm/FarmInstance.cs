@@ -6,7 +6,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Benchmarks.Peers.Farm;
 
-/// <summary>One process of a farm, with a node in its default settings and Microsoft's Redis cache.</summary>
+/// <summary>One process of a farm, with a node in its default settings or with Strict, and Microsoft's Redis cache.</summary>
 internal static class FarmInstance
 {
     /// <summary>Follows orders until the standard input ends. It blocks the main thread, and so leaves the thread pool to the callers.</summary>
@@ -15,7 +15,7 @@ internal static class FarmInstance
         var seeds = arguments.Text("seeds", "").Split(',');
         using var meter = new UsageMeter();
         using var redis = RedisSide.CreateClient(arguments.Text("redis", ""));
-        using var host = Build(arguments.Text("listen", ""), arguments.Text("advertise", ""), seeds);
+        using var host = Build(arguments.Text("listen", ""), arguments.Text("advertise", ""), seeds, arguments.Text("secret", ""));
         host.Start();
         while (Console.ReadLine() is { } line)
         {
@@ -36,13 +36,14 @@ internal static class FarmInstance
         }
     }
 
-    private static IHost Build(string listen, string advertise, string[] seeds)
+    private static IHost Build(string listen, string advertise, string[] seeds, string secret)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddDistCache(options =>
         {
             (options.Cluster.Name, options.Cluster.Listen) = ("farm", listen);
             options.Cluster.Advertise = advertise == listen ? null : advertise;
+            (options.Strict, options.Secret) = secret.Length > 0 ? (true, secret) : (false, null);
             Array.ForEach(seeds, options.Cluster.Seeds.Add);
         });
         return builder.Build();

@@ -8,7 +8,7 @@ internal static class FarmNumbers
 
     public static async Task RunAsync(Arguments arguments)
     {
-        arguments.AllowOnly("nodes", "callers", "load", "delay", "rounds", "seconds", "warmup");
+        arguments.AllowOnly("nodes", "callers", "load", "delay", "rounds", "seconds", "warmup", "strict");
         var rounds = arguments.Number("rounds", 7, minimum: 1, maximum: 99);
         var time = TimeSpan.FromSeconds(arguments.Number("seconds", 1, minimum: 1, maximum: 60));
         var plans = FarmPlan.Read(arguments);
@@ -29,7 +29,7 @@ internal static class FarmNumbers
     private static async Task<Faults> MeasureFarmAsync(FarmPlan plan, int rounds, TimeSpan time)
     {
         await using var farm = new FarmProcesses(plan.Delay);
-        await farm.StartAsync(plan.Nodes);
+        await farm.StartAsync(plan.Nodes, plan.IsStrict);
         Faults faults = default;
         foreach (var (index, cases) in plan.Cases.GroupBy(static one => one.Load).Index())
         {

@@ -9,6 +9,9 @@ internal sealed record FarmPlan(int Nodes, TimeSpan Delay, TimeSpan WarmUp, (Loa
 {
     public const int UsualCallers = 16;
 
+    /// <summary>The nodes have <c>Strict</c> and a secret, so their traffic is encrypted.</summary>
+    public bool IsStrict { get; init; }
+
     /// <summary>Without <c>nodes</c> and <c>delay</c>, a last farm of three runs the first load with a delay of 1 ms.</summary>
     public static List<FarmPlan> Read(Arguments arguments)
     {
@@ -26,7 +29,10 @@ internal sealed record FarmPlan(int Nodes, TimeSpan Delay, TimeSpan WarmUp, (Loa
         return plans;
 
         FarmPlan Plan(int nodes, int delayMilliseconds, Load[] chosen) =>
-            new(nodes, TimeSpan.FromMilliseconds(delayMilliseconds), ReadWarmUp(arguments, nodes), [.. chosen.SelectMany(CasesOf)]);
+            new(nodes, TimeSpan.FromMilliseconds(delayMilliseconds), ReadWarmUp(arguments, nodes), [.. chosen.SelectMany(CasesOf)])
+            {
+                IsStrict = arguments.Number("strict", 0, minimum: 0, maximum: 1) == 1,
+            };
 
         IEnumerable<(Load, int)> CasesOf(Load load) =>
             arguments

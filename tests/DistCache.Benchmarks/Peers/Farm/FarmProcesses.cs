@@ -17,13 +17,19 @@ internal sealed class FarmProcesses(TimeSpan delay) : IAsyncDisposable
 
     public ChildProcess this[int index] => _instances[index];
 
-    public async Task StartAsync(int nodes)
+    public async Task StartAsync(int nodes, bool isStrict = false)
     {
         var (ports, redisPort) = (FreePorts.Take(nodes), RouteTo(_redis.Port));
         var roundTrip = RedisSide.PlainClientP50(redisPort, requests: 200) / 1_000;
         Console.WriteLine($"{nodes} instances, delay {delay.TotalMilliseconds} ms each way, measured round trip {roundTrip:F2} ms");
         var seeds = Array.ConvertAll(ports, port => $"127.0.0.1:{RouteTo(port)}");
         string[] common = ["peer", "farm-instance", $"seeds={string.Join(',', seeds)}", $"redis=127.0.0.1:{redisPort}"];
+        if (isStrict)
+        {
+            Console.WriteLine("  DistCache has Strict and uses TLS. Redis uses clear text.");
+            common = [.. common, $"secret={DistCacheSecrets.Create()}"];
+        }
+
         for (var i = 0; i < nodes; i++)
         {
             _instances.Add(ThisProgram.Start([.. common, $"listen=127.0.0.1:{ports[i]}", $"advertise={seeds[i]}"]));
