@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Security.Cryptography;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -17,11 +18,13 @@ internal sealed class WindowsProgram(string folder, string[] addresses) : ILogge
     public const string Result = "Result: ";
     public const int Kept = 200;
     public const int Removed = 50;
+    public const string HasCurve = "This system has P-256 keys.";
 
     private const int DiskFailed = 804;
 
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
 
+    private readonly string _secret = DistCacheSecrets.Create();
     private readonly List<IHost> _nodes = [];
     private readonly ConcurrentQueue<int> _events = new();
 
@@ -52,6 +55,7 @@ internal sealed class WindowsProgram(string folder, string[] addresses) : ILogge
         await StopInTurnAsync();
         var unused = Directory.GetDirectories(folder, "unused", SearchOption.AllDirectories);
         Console.WriteLine($"{Result}{_events.Count(static id => id == DiskFailed)} disk errors, {unused.Length} unused folders");
+        await EncryptAsync();
     }
 
     public ILogger CreateLogger(string categoryName) => this;
@@ -75,8 +79,34 @@ internal sealed class WindowsProgram(string folder, string[] addresses) : ILogge
 
     public void Dispose() { }
 
+    /// <summary>Starts the nodes with TLS from the secret, and says whether the system has keys of that kind at all.</summary>
+    private async Task EncryptAsync()
+    {
+        try
+        {
+            ECDsa.Create(ECCurve.NamedCurves.nistP256).Dispose();
+            Console.WriteLine(HasCurve);
+        }
+        catch (CryptographicException exception)
+        {
+            Console.WriteLine($"This system cannot make a random P-256 key: {exception.Message}");
+        }
+
+        try
+        {
+            await StartInTurnAsync(SecurityStage.Required);
+            await CountAsync("with TLS");
+        }
+        catch (IOException exception) when (exception.Message.Contains("set Cluster.Encryption to Off", StringComparison.Ordinal))
+        {
+            Console.WriteLine($"{Result}with TLS the start fails and names the remedy");
+        }
+
+        await StopInTurnAsync();
+    }
+
     /// <summary>Returns when each node gives all nodes a share of the slots.</summary>
-    private async Task StartInTurnAsync()
+    private async Task StartInTurnAsync(SecurityStage encryption = SecurityStage.Off)
     {
         foreach (var (index, address) in addresses.Index())
         {
@@ -85,6 +115,7 @@ internal sealed class WindowsProgram(string folder, string[] addresses) : ILogge
             builder.Services.AddDistCache(options =>
             {
                 (options.Cluster.NodeName, options.Cluster.Listen) = ($"node-{index + 1}", address);
+                (options.Secret, options.Cluster.Encryption) = (_secret, encryption);
                 options.Cluster.Profile = ClusterProfile.Fast;
 
                 // The first nodes wait in vain. The last node must meet them before it is ready.

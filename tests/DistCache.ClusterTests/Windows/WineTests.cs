@@ -39,6 +39,10 @@ internal sealed class WineTests
                 $"after a hand-over {WindowsProgram.Kept} entries are back, and 0 removed ones",
                 $"after a save {WindowsProgram.Kept} entries are back, and 0 removed ones",
                 "0 disk errors, 0 unused folders",
+                // Wine 8 has no P-256 keys. A node must then refuse to start, and not go on in clear text.
+                run.Output.Contains(WindowsProgram.HasCurve, StringComparison.Ordinal)
+                    ? $"with TLS {WindowsProgram.Kept} entries are back, and 0 removed ones"
+                    : "with TLS the start fails and names the remedy",
             ];
             var results = run.Output.Split('\n').Where(static line => line.StartsWith(WindowsProgram.Result, StringComparison.Ordinal));
             Assert.That(results.Select(static line => line[WindowsProgram.Result.Length..]), Is.EqualTo(expected), run.Log);

@@ -107,6 +107,7 @@ internal sealed class TestNode : IPeerHandler, IAsyncDisposable
         {
             ReadRequest read => Hit(read.Key),
             WriteRequest => new WriteReply(WriteOutcome.Acknowledged, 0, 1, 1),
+            GossipRequest => new ProbeReply([]),
             _ => Ack.Instance,
         };
 

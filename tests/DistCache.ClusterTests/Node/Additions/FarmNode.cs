@@ -11,7 +11,7 @@ using Microsoft.Extensions.Options;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>An ASP.NET Core application with derived keys, the ticket store and the backplane for SignalR.</summary>
+/// <summary>An ASP.NET Core application with derived keys, sessions, the ticket store and the backplane for SignalR.</summary>
 internal static class FarmNode
 {
     public const string Role = "farm";
@@ -22,18 +22,26 @@ internal static class FarmNode
     public static IHost Build(string[] configuration)
     {
         var builder = WebApplication.CreateBuilder(configuration);
-        builder.Configuration["DistCache:DataProtection:Secret"] = Convert.ToBase64String("the secret of every farm in these tests"u8);
+        if (builder.Configuration["DistCache:Secret"] is null)
+        {
+            builder.Configuration["DistCache:DataProtection:Secret"] ??= Convert.ToBase64String(
+                "the secret of every farm in these tests"u8
+            );
+        }
+
         NodeHost.AddNode(builder);
         builder.WebHost.UseUrls("http://127.0.0.1:0");
         builder.Services.AddDistCacheHybridCache();
         builder.Services.AddDistCacheDataProtection();
         builder.Services.AddAuthentication().AddCookie();
         builder.Services.AddDistCacheTicketStore();
+        builder.Services.AddSession();
         builder.Services.AddSignalR().AddDistCache();
 
         var app = builder.Build();
         app.MapHub<FarmHub>(FarmHub.Path);
         MapSignIns(app);
+        MapCart(app);
         MapMessages(app);
         return app;
     }
@@ -64,6 +72,13 @@ internal static class FarmNode
             return Tickets.KeyPrefix
                 + options.TicketDataFormat.Unprotect(request.Cookies[options.Cookie.Name!])!.Principal.Claims.Single().Value;
         });
+    }
+
+    private static void MapCart(WebApplication app)
+    {
+        app.UseWhen(static context => context.Request.Path.StartsWithSegments("/cart"), static branch => branch.UseDistCacheSession());
+        app.MapPost("/cart/{item}", (HttpContext context, string item) => context.Session.SetString("cart", item));
+        app.MapGet("/cart", (HttpContext context) => $"{context.User.Identity?.Name ?? Anonymous}: {context.Session.GetString("cart")}");
     }
 
     private static void MapMessages(WebApplication app)
