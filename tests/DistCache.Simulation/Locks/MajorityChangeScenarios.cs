@@ -129,7 +129,7 @@ internal sealed class MajorityChangeScenarios : MajorityScenario
         var requests = 0;
         Simulation.Network.Sent = (_, message) => requests += message is StampedRequest stamped && IsOfTheRule(stamped.Request) ? 1 : 0;
 
-        Assert.That(Count(() => Array.ForEach(Nodes, static node => node.Start())), Is.LessThan(40 * Servers), "the start");
+        Assert.That(Count(() => Array.ForEach(Nodes, static node => node.Start())), Is.LessThan(10 * Servers), "the start");
         ExpectVoters(Nodes);
         Assert.That(Count(static () => { }), Is.Zero, "no change");
         Assert.That(Count(() => Nodes[0].Crash()), Is.LessThan(10 * Servers), "a crash");
@@ -141,7 +141,6 @@ internal sealed class MajorityChangeScenarios : MajorityScenario
             requests = 0;
             change();
             Simulation.Run(5 * Second);
-            TestContext.Out.WriteLine($"{requests} requests");
             return requests;
         }
     }

@@ -135,7 +135,7 @@ internal sealed class ElectorateKeeper(
         var (view, state) = (context.Routing.Members, localVoter.State);
         if (state.Electorate is null)
         {
-            return _isWanted || !context.Routing.Current.Others.IsEmpty;
+            return _isWanted || founding.Obstacle is not null || !context.Routing.Current.Others.IsEmpty;
         }
 
         if ((ReferenceEquals(view, _agreed.View) && ReferenceEquals(state, _agreed.State)) || IsInStep)

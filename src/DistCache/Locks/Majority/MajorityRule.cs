@@ -49,7 +49,7 @@ internal sealed class MajorityRule
 
     public MajorityVotes Votes { get; }
 
-    /// <summary>Whether this node's renewing locks need votes. A client follows its servers, and keeps the rule while it has none.</summary>
+    /// <summary>Whether this node's renewing locks need votes. A client follows the servers that it has last seen.</summary>
     public bool Applies()
     {
         if (_context.Routing.Current.IsClient && _calls.LiveServers.Select(_calls.HasSetting).ToList() is [_, ..] settings)
