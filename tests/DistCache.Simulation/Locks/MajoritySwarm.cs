@@ -106,7 +106,14 @@ public sealed class MajoritySwarm
             for (var i = 0; i < 5; i++)
             {
                 InjectOne(keepsRunning, staysConnected, mostServers);
-                _simulation.Run(4 * Second * _random.NextDouble());
+                _simulation.Run(2 * Second * _random.NextDouble());
+                if (_random.Next(2) == 0)
+                {
+                    // Without the entries of the locks, only the voters keep a second holder out.
+                    Array.ForEach(Servers, static server => CacheCluster.CacheOf(server).Store.Clear());
+                }
+
+                _simulation.Run(2 * Second * _random.NextDouble());
             }
 
             (Network.Loses, Network.Default) = (null, Link.Good);
