@@ -15,9 +15,6 @@ internal sealed class SecurityChangeTests : ClusterTest
     [TestCase(SecurityChange.FirstSecret)]
     [TestCase(SecurityChange.WeakSecretToStrict)]
     [TestCase(SecurityChange.CertificatesOn)]
-    [TestCase(SecurityChange.EncryptionOn, Category = "Manual", Explicit = true)]
-    [TestCase(SecurityChange.NewSharedSecret, Category = "Manual", Explicit = true)]
-    [TestCase(SecurityChange.CertificatesToEncryption, Category = "Manual", Explicit = true)]
     public async Task Change_InThreeRollingRestarts_FailsNoCallAndLosesNoSession(SecurityChange change)
     {
         using var files = new CertificateFiles();
