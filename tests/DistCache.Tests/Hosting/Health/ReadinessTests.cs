@@ -92,6 +92,16 @@ internal sealed class ReadinessTests
     }
 
     [Test]
+    public async Task Node_ThatSkipsAStage_AndSoRefusesItsSeed_IsNotReady()
+    {
+        var first = await StartAsync([], static options => options.Cluster.Encryption = SecurityStage.Accepted);
+
+        var hasty = await StartAsync([first]);
+
+        await AssertNotReadyAsync(hasty, "No other member has connected");
+    }
+
+    [Test]
     public async Task Nodes_ThatStartTogether_AllBecomeReady()
     {
         var first = FreePorts.TakeRange(3);

@@ -1,0 +1,163 @@
+using System.Net;
+using NUnit.Framework.Interfaces;
+
+namespace DistCache.ClusterTests;
+
+/// <summary>
+/// Deployments of the README's application, whose visitors use every instance that answers <c>/health</c> with 200. The seeds are a file
+/// that lists all instances, ready or not, as the DNS name of a headless service does.
+/// </summary>
+[Category("Processes")]
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class RolloutTests : IDisposable
+{
+    private const int Visitors = 4;
+    private const int VisitsOfAStep = 100;
+
+    private static ReadmeSample _sample = null!;
+
+    private readonly string _seeds = Path.GetTempFileName();
+    private readonly HttpClient _probe = new();
+    private readonly CancellationTokenSource _end = new();
+    private volatile SampleInstance[] _instances = [];
+    private Task[] _visitors = [];
+    private int _visits;
+
+    [OneTimeSetUp]
+    public static Task BuildSampleAsync() => (_sample = new()).BuildAsync();
+
+    [OneTimeTearDown]
+    public static void DeleteSample() => _sample.Dispose();
+
+    [TearDown]
+    public async Task EndProcessesAsync()
+    {
+        await _end.CancelAsync();
+        await Task.WhenAll(_visitors).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(_instances.Select(static instance => instance.DisposeAsync().AsTask()));
+        if (TestContext.CurrentContext.Result.Outcome.Status == TestStatus.Failed)
+        {
+            Array.ForEach(_instances, static instance => TestContext.Out.WriteLine($"--- {instance.Address}\n{instance.Log}"));
+        }
+    }
+
+    public void Dispose()
+    {
+        File.Delete(_seeds);
+        _probe.Dispose();
+        _end.Dispose();
+    }
+
+    [Test]
+    public async Task Rollout_WithAWrongSecret_StopsAtItsFirstInstance_AndCanBeRolledBack()
+    {
+        var wrongSecret = $"Secret={DistCacheSecrets.Create()}";
+        SampleInstance[] old = [await StartReadyAsync(), await StartReadyAsync()];
+        BeginVisits();
+
+        await StartRefusedAsync(wrongSecret);
+        var second = await StartRefusedAsync(wrongSecret);
+        await Wait.UntilAsync(
+            () => second.Log.Contains("Members: 2", StringComparison.Ordinal) || second.Log.Contains("[200]", StringComparison.Ordinal),
+            "the two wrong instances have found each other"
+        );
+        var rolledBack = await StartReadyAsync();
+
+        await EndVisitsAsync();
+        Assert.That(await FindReadyAsync(), Is.EqualTo(old.Append(rolledBack)));
+    }
+
+    [Test]
+    public async Task Strict_OnSomeInstancesOnly_GetsNoVisitors_UnlessItBeginsWithTheFirstStage()
+    {
+        var old = await StartReadyAsync("Strict=false");
+        BeginVisits();
+
+        var abrupt = await StartRefusedAsync();
+        var gradual = await StartReadyAsync("Cluster:Encryption=Accepted");
+
+        await EndVisitsAsync();
+        Assert.That(abrupt.Log, Does.Contain("Cluster.Encryption"));
+        Assert.That(await FindReadyAsync(), Is.EqualTo([old, gradual]));
+    }
+
+    private async Task<SampleInstance> StartAsync(string[] settings)
+    {
+        string[] all = [$"Cluster:Seeds:0=file:{_seeds}", "Cluster:JoinTimeout=30s", "Replication:Timeout=20s", .. settings];
+        var instance = await SampleInstance.StartAsync(_sample, first: null, [.. all.Select(static setting => $"--DistCache:{setting}")]);
+        _instances = [.. _instances, instance];
+        await File.WriteAllLinesAsync($"{_seeds}.new", _instances.Select(static listed => listed.Address));
+        File.Move($"{_seeds}.new", _seeds, overwrite: true);
+        return instance;
+    }
+
+    private async Task<SampleInstance> StartReadyAsync(params string[] settings)
+    {
+        var instance = await StartAsync(settings);
+        await Wait.UntilAsync(() => IsReadyAsync(instance), "the instance is ready");
+        return instance;
+    }
+
+    private async Task<SampleInstance> StartRefusedAsync(params string[] settings)
+    {
+        var instance = await StartAsync(settings);
+        await Wait.UntilAsync(
+            async () =>
+            {
+                Assert.That(await IsReadyAsync(instance), Is.False);
+                return instance.Log.Contains("This instance is not ready", StringComparison.Ordinal);
+            },
+            "the instance says that it is not ready"
+        );
+        await WaitForVisitsAsync();
+        return instance;
+    }
+
+    private async Task<bool> IsReadyAsync(SampleInstance instance)
+    {
+        using var response = await _probe.GetAsync($"{instance.Url}/health");
+        Assert.That(response.StatusCode, Is.AnyOf(HttpStatusCode.OK, HttpStatusCode.ServiceUnavailable));
+        return response.IsSuccessStatusCode;
+    }
+
+    private async Task<SampleInstance[]> FindReadyAsync() =>
+        await _instances.ToAsyncEnumerable().Where(async (instance, _) => await IsReadyAsync(instance)).ToArrayAsync();
+
+    private void BeginVisits() => _visitors = [.. Enumerable.Range(0, Visitors).Select(VisitAsync)];
+
+    /// <summary>Each visit reads what the visit before has stored in the session at another instance, and stores the next name.</summary>
+    private async Task VisitAsync(int visitor)
+    {
+        using var browser = new HttpClient();
+        var name = "guest";
+        while (!_end.IsCancellationRequested)
+        {
+            var ready = await FindReadyAsync();
+            Assert.That(ready, Does.Contain(_instances[0]));
+            foreach (var instance in ready)
+            {
+                Assert.That(await browser.GetStringAsync(instance.Url), Is.EqualTo($"Hello, {name}!"));
+                name = $"{visitor}-{Interlocked.Increment(ref _visits)}";
+                await SampleInstance.ReadAsync(browser.PostAsync($"{instance.Url}/login/{name}", content: null));
+            }
+
+            // Leaves processor time for the instance that is starting.
+            await Task.Delay(20);
+        }
+    }
+
+    private async Task WaitForVisitsAsync()
+    {
+        var target = Volatile.Read(ref _visits) + VisitsOfAStep;
+        await Wait.UntilAsync(() => Volatile.Read(ref _visits) >= target || _visitors.Any(static visitor => visitor.IsCompleted));
+        await Task.WhenAll(_visitors.Where(static visitor => visitor.IsCompleted));
+    }
+
+    private async Task EndVisitsAsync()
+    {
+        await WaitForVisitsAsync();
+        await _end.CancelAsync();
+        await Task.WhenAll(_visitors);
+        TestContext.Out.WriteLine($"{_visits} visits, of which none failed or lost its session.");
+    }
+}
