@@ -9,35 +9,65 @@ namespace DistCache.Server;
 /// <summary>Runs one command, and turns its failure into a message and an exit code.</summary>
 internal static class Program
 {
-    private const int Failed = 1;
-    private const int WrongUsage = 2;
+    private const string Description = """
+        Runs a dedicated server for the distributed cache DistCache, and does an operator's jobs for any DistCache cluster.
+
+        For production:
+          (umask 077; distcache secret > secret)
+          distcache serve --strict --secret-file secret --cluster shop --listen 0.0.0.0:7600 --seeds cache1:7600,cache2:7600
+          distcache check
+
+        For a cluster inside your application, with its secret in DistCache__Secret:
+          distcache check --peer --config appsettings.json --config appsettings.Production.json
+        """;
+
+    /// <summary>The time in which an interrupted save is withdrawn, or an interrupted backup deletes its files.</summary>
+    private static readonly TimeSpan CleanUpTime = TimeSpan.FromSeconds(10);
 
     private static async Task<int> Main(string[] arguments)
     {
+        var (save, backup) = (SaveCommand.Create(), BackupCommand.Create());
+
         // A RootCommand would take its name from the assembly.
-        var root = new Command("distcache", "A dedicated server for the distributed cache DistCache.")
+        var root = new Command("distcache", Description)
         {
             new HelpOption(),
             new VersionOption(),
             ServeCommand.Create(),
             StatusCommand.Create(),
+            CheckCommand.Create(),
+            MayStopCommand.Create(),
+            save,
+            backup,
+            ForgetCommand.Create(),
+            SecretCommand.Create(),
         };
         var parsed = root.Parse(arguments, new ParserConfiguration { ResponseFileTokenReplacer = null });
         if (parsed.Action is ParseErrorAction)
         {
-            return Report(Usage.Explain(parsed), WrongUsage);
+            return Report(Usage.Explain(parsed), ExitCodes.WrongUsage);
         }
 
         try
         {
-            // The host handles SIGTERM. The handler of System.CommandLine would end the process after 2 s, during the hand-over.
+            // A server's host handles SIGTERM. The handler of System.CommandLine would end the process during the hand-over.
+            var command = parsed.CommandResult.Command;
+            TimeSpan? cleanUpTime = command == save || command == backup ? CleanUpTime : null;
             return await parsed.InvokeAsync(
-                new InvocationConfiguration { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null }
+                new InvocationConfiguration { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = cleanUpTime }
             );
         }
         catch (CommandException exception)
         {
-            return Report(exception.Problems, Failed);
+            return Report(exception.Problems, ExitCodes.Failed);
+        }
+        catch (DistCacheUnavailableException exception)
+        {
+            return Report(Target.Explain(exception), ExitCodes.Failed);
+        }
+        catch (OperationCanceledException)
+        {
+            return Report(["The command was interrupted before it had finished."], ExitCodes.Failed);
         }
     }
 

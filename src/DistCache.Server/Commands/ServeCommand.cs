@@ -1,6 +1,7 @@
 using System.CommandLine;
 using DistCache.Server.Hosting;
 using DistCache.Server.Settings;
+using static DistCache.Server.Commands.SettingFlags;
 
 namespace DistCache.Server.Commands;
 
@@ -9,10 +10,11 @@ internal static class ServeCommand
 {
     private const string LogLevels = "Trace, Debug, Information (default), Warning, Error, Critical or None.";
 
-    private static readonly Option<string> Config = Usage.Flag<string>("--config", "file", "A JSON file with the section DistCache.");
+    private static readonly Option<bool> Json = new("--json") { Description = "Writes the log as JSON." };
 
-    private static readonly (Option<string> Flag, string Key)[] Values =
-    [
+    private static readonly SettingFlags Flags = new(
+        Switch(Keys.Strict, "--strict", "For production: encryption, readiness and the majority rule for locks. It needs a secret."),
+        For(Keys.SharedSecret, "--secret-file", "file", "A file that contains the cluster's shared secret: see \"distcache secret\"."),
         For(Keys.ClusterName, "--cluster", "name", "The name of the cluster, which all servers and applications in it share."),
         For(Keys.PeerListen, "--listen", "host:port", $"The peer port, for other members. The default is {Defaults.PeerListen}."),
         For(Keys.PeerAdvertise, "--advertise", "host:port", "The address at which other members reach the peer port."),
@@ -25,75 +27,28 @@ internal static class ServeCommand
         For(Keys.TierFolder, "--tier", "folder", "A folder on an SSD for values that do not fit into memory. It needs --tier-size."),
         For(Keys.TierSizeLimit, "--tier-size", "size", "The disk space for the folder of --tier, such as 20GB."),
         For(Keys.DefaultLogLevel, "--log-level", "level", LogLevels),
-    ];
-
-    private static readonly (Option<string> Flag, string Key)[] SecretFiles =
-    [
-        For(Keys.SharedSecret, "--secret-file", "file", "A file that contains the cluster's shared secret."),
         For(Keys.RedisPassword, "--redis-password-file", "file", "A file that contains the password of the Redis port."),
         For(Keys.HttpPassword, "--http-password-file", "file", "A file that contains the password of the dashboard."),
-    ];
-
-    private static readonly Option<string[]> Set = Usage.Flag<string[]>(
-        "--set",
-        "key=value",
-        "Any other setting, such as Replication:ReplicaCount=2. This flag may be repeated."
+        Set("Replication:ReplicaCount=2")
     );
 
     public static Command Create()
     {
-        var command = new Command("serve", "Runs a cache server until SIGTERM or Ctrl+C. By default only this machine can connect.")
-        {
-            Config,
-        };
-        foreach (var (flag, _) in Values.Concat(SecretFiles))
-        {
-            command.Add(flag);
-        }
-
-        command.Add(Set);
-        command.SetAction(static (parsed, _) => new ServerHost(ServerSettings.Read(parsed.GetValue(Config), ReadFlags(parsed))).RunAsync());
+        var command = new Command("serve", "Runs a cache server until SIGTERM or Ctrl+C. By default only this machine can connect.");
+        Flags.AddTo(command);
+        command.Add(Json);
+        command.SetAction(static (parsed, _) => RunAsync(parsed));
         return command;
     }
 
-    private static (Option<string>, string) For(string key, string name, string valueName, string description) =>
-        (Usage.Flag<string>(name, valueName, $"{description}\nOverrides {Keys.VariableOf(key)}."), key);
-
-    private static SettingValues ReadFlags(ParseResult parsed)
+    private static Task RunAsync(ParseResult parsed)
     {
-        var values = from given in Values let value = parsed.GetValue(given.Flag) where value is not null select (given.Key, value);
-        var secrets =
-            from given in SecretFiles
-            let path = parsed.GetValue(given.Flag)
-            where path is not null
-            select (given.Key, TextFile.ReadSecret(given.Flag.Name, path));
-        var settings = new SettingValues();
-        foreach (var (key, value) in values.Concat(secrets).Concat((parsed.GetValue(Set) ?? []).Select(ParseAssignment)))
+        var flags = Flags.Read(parsed);
+        if (parsed.GetValue(Json))
         {
-            if (!settings.TryAdd(key, value))
-            {
-                throw new CommandException($"The command line sets {key} twice. Remove one of the two flags.");
-            }
+            flags[Keys.LogFormat] = "json";
         }
 
-        return settings;
-    }
-
-    private static (string Key, string Value) ParseAssignment(string assignment)
-    {
-        if (assignment.Split('=', 2, StringSplitOptions.TrimEntries) is not [[_, ..] name, var value])
-        {
-            throw new CommandException($"--set is \"{assignment}\"; it must be key=value, such as Replication:ReplicaCount=2.");
-        }
-
-        // The manual writes the levels of a key with dots, and environment variables write them with two underscores.
-        var path = name.Replace('.', ':').Replace("__", ":", StringComparison.Ordinal);
-        var key = Keys.IsWithin(path, Keys.Root) ? path : $"{Keys.Root}:{path}";
-        return Keys.IsSecret(key)
-            ? throw new CommandException(
-                $"--set does not accept {key}, because every user of this machine can read a command line. "
-                    + $"Use the environment variable {Keys.VariableOf(key)}, or the file of --config."
-            )
-            : (key, value);
+        return new ServerHost(ServerSettings.Read(parsed.GetValue(Config), flags)).RunAsync();
     }
 }

@@ -1,4 +1,4 @@
-using DistCache.Server.Http;
+using DistCache.Server.Jobs;
 using DistCache.Server.Output;
 
 namespace DistCache.Server.Commands;
@@ -13,9 +13,14 @@ internal static class StatusTable
         ("STATE", static member => member.State),
         ("ZONE", static member => member.Zone.Length == 0 ? "-" : member.Zone),
         ("SLOTS", static member => member.Role == nameof(ClusterRole.Client) ? "client" : $"{member.ShareOfSlots * 100:F1}%"),
+        ("ENTRIES", static member => member.Entries is { } entries ? $"{entries}" : "-"),
+        ("MEMORY", static member =>
+            member is { UsedBytes: { } used, LimitBytes: { } limit } ? $"{Sizes.Format(used)}/{Sizes.Format(limit)}" : "-"
+        ),
+        ("RELEASE", static member => member.Release ?? "-"),
     ];
 
-    public static string Format(ClusterStatus status)
+    public static string[] Format(ClusterStatus status)
     {
         string[][] rows =
         [
@@ -23,14 +28,13 @@ internal static class StatusTable
             .. status.Members.Select(static member => Columns.Select(column => PlainText.Escape(column.Cell(member))).ToArray()),
         ];
         int[] widths = [.. Columns.Select((_, i) => rows.Max(row => row[i].Length))];
-        string[] lines =
+        return
         [
-            PlainText.Escape($"Cluster: {status.Cluster}"),
-            PlainText.Escape($"Server:  {status.Server}"),
-            PlainText.Escape($"Health:  {status.Health}. {status.Description}"),
+            $"Cluster: {status.Cluster}",
+            .. status.Server.Length == 0 ? Array.Empty<string>() : [$"Server:  {status.Server}"],
+            $"Health:  {status.Health}. {status.Description}",
             "",
             .. rows.Select(row => string.Join("  ", row.Select((cell, i) => cell.PadRight(widths[i]))).TrimEnd()),
         ];
-        return string.Join(Environment.NewLine, lines);
     }
 }

@@ -20,9 +20,9 @@ internal static class Usage
     }
 
     /// <summary>The parser would take an unknown flag as the value of the argument.</summary>
-    public static Argument<string?> OptionalArgument(string name, string description)
+    public static Argument<string?> Argument(string name, ArgumentArity arity, string description)
     {
-        var argument = new Argument<string?>(name) { Description = description, Arity = ArgumentArity.ZeroOrOne };
+        var argument = new Argument<string?>(name) { Description = description, Arity = arity };
         argument.Validators.Add(static result =>
         {
             if (result.Tokens is [{ Value: ['-', ..] flag }])
@@ -32,6 +32,10 @@ internal static class Usage
         });
         return argument;
     }
+
+    /// <summary>The name of the first of these flags that the command line has; null if it has none.</summary>
+    public static string? FindGiven(ParseResult parsed, params IEnumerable<Option> flags) =>
+        flags.FirstOrDefault(flag => parsed.GetResult(flag) is { Implicit: false })?.Name;
 
     /// <summary>Names only the first unknown word, because the next word may be a secret, as in <c>--password …</c>.</summary>
     public static string[] Explain(ParseResult parsed)

@@ -5,23 +5,50 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Server.Hosting;
 
 /// <summary>Refuses each port that other machines could use without authentication.</summary>
-internal sealed class ExposureCheck(ServerSettings settings, ClusterOptions cluster, ILogger logger)
+internal sealed class ExposureCheck(ServerSettings settings, DistCacheOptions options, ILogger logger)
 {
-    /// <summary>TLS without client certificates encrypts the traffic, but admits everyone.</summary>
-    private bool AuthenticatesMembers =>
-        cluster is { SharedSecret: not null } or { Tls: { CertificatePath.Length: > 0, RequireClientCertificate: true } };
+    private bool HasSecret => (options.Cluster.SharedSecret ?? options.Secret) is not null;
+
+    /// <summary>A port is as open as the weakest way that it accepts. TLS without client certificates admits everyone.</summary>
+    private bool AuthenticatesMembers
+    {
+        get
+        {
+            var cluster = options.Cluster;
+            var certificates = cluster.Tls.Stage ?? RequiredIf(cluster.Tls.CertificatePath is { Length: > 0 });
+            var requiresTls =
+                certificates == SecurityStage.Required
+                || (cluster.Encryption ?? RequiredIf(options.Strict && HasSecret)) == SecurityStage.Required;
+            return (cluster.Authentication ?? RequiredIf(HasSecret)) == SecurityStage.Required
+                || (requiresTls && (certificates == SecurityStage.Off || cluster.Tls.RequireClientCertificate));
+        }
+    }
+
+    /// <summary>The library would ask for the application's secret, which a server should not get.</summary>
+    public static string? FindMissingSecret(ServerSettings settings) =>
+        bool.TryParse(settings[Keys.Strict], out var isStrict)
+        && isStrict
+        && (settings[Keys.SharedSecret] ?? settings[Keys.Secret]) is null
+        && !settings.KeysWithin(Keys.Tls).Any()
+            ? $"Strict needs a secret. Give one with --secret-file or {Keys.VariableOf(Keys.SharedSecret)}. "
+                + "\"distcache secret\" makes a new secret, and \"distcache secret --peer\" prints the secret for an application's cluster."
+            : null;
 
     public string? FindProblem(ListenAddress address) =>
         address.Port == Port.Peer ? CheckPeerPort(address)
         : address.Port == Port.Redis ? CheckPassword(address, settings[Keys.RedisAdvertise], Keys.RedisPassword)
         : CheckPassword(address, advertised: null, Keys.HttpPassword);
 
+    private static SecurityStage RequiredIf(bool condition) => condition ? SecurityStage.Required : SecurityStage.Off;
+
     private string? CheckPeerPort(ListenAddress address) =>
-        !AuthenticatesMembers && FindExposure(address, cluster.Advertise) is { } exposure
-            ? $"{exposure}, but has neither a shared secret nor mutual TLS. "
-                + $"Give a secret with --secret-file or {Keys.VariableOf(Keys.SharedSecret)}, "
-                + "or set Cluster:Tls:CertificatePath and leave Cluster:Tls:RequireClientCertificate on."
-            : null;
+        AuthenticatesMembers || FindExposure(address, options.Cluster.Advertise) is not { } exposure ? null
+        : HasSecret || options.Cluster.Tls is { Stage: not null, RequireClientCertificate: true }
+            ? $"{exposure}, but its stages admit peers without a secret or a certificate. "
+                + "Keep Cluster:Authentication or mutual TLS (Cluster:Tls:Stage) at Required while you change the other."
+        : $"{exposure}, but has neither a shared secret nor mutual TLS. "
+            + $"Use --strict and give a secret with --secret-file or {Keys.VariableOf(Keys.SharedSecret)}, "
+            + "or set Cluster:Tls:CertificatePath and leave Cluster:Tls:RequireClientCertificate on.";
 
     private string? CheckPassword(ListenAddress address, string? advertised, string passwordKey)
     {

@@ -86,14 +86,21 @@ internal sealed class ServerHost(ServerSettings settings)
     {
         foreach (var (names, reason) in settings.Ignored)
         {
-            Log.SettingsIgnored(logger, names, reason);
+            Log.SettingsIgnored(logger, string.Join(", ", names), reason);
         }
 
+        CommandException.ThrowIfAny(ExposureCheck.FindMissingSecret(settings));
         var options = services.GetRequiredService<IOptions<DistCacheOptions>>().Value;
         CommandException.ThrowIfAny(_events.ProblemsOfSettings.Select(InTermsOfSettings));
+        CommandException.ThrowIfAny(
+            from ignored in options.Strict ? settings.Ignored : []
+            from name in ignored.Names
+            where name.StartsWith(Keys.Root, StringComparison.OrdinalIgnoreCase)
+            select $"Strict refuses settings that have no effect, such as {name}. {ignored.Reason} Correct or remove the setting."
+        );
 
         ListenAddress[] addresses = [.. new[] { _peer, _redis, _http }.OfType<ListenAddress>()];
-        CommandException.ThrowIfAny(addresses.Select(new ExposureCheck(settings, options.Cluster, logger).FindProblem));
+        CommandException.ThrowIfAny(addresses.Select(new ExposureCheck(settings, options, logger).FindProblem));
         CommandException.ThrowIfAny([.. PortCheck.FindProblems(addresses), FolderCheck.FindProblem(options.Persistence.Folder)]);
         return options;
     }

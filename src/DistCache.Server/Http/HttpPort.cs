@@ -1,4 +1,5 @@
 using DistCache.Guarding;
+using DistCache.Server.Jobs;
 using DistCache.Server.Output;
 using DistCache.Server.Settings;
 using Microsoft.AspNetCore.Builder;
@@ -15,11 +16,10 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Options;
 
 namespace DistCache.Server.Http;
 
-/// <summary>Serves the health checks, the dashboard and the status. The port is open from the join to the end of the hand-over.</summary>
+/// <summary>Serves health, the dashboard, metrics and the jobs. The port is open from the join to the end of the hand-over.</summary>
 internal sealed class HttpPort(ListenAddress listen, HttpSettings settings)
 {
     /// <summary>Far more than operators and probes need. A flood of connections must leave sockets for the other two ports.</summary>
@@ -61,12 +61,15 @@ internal sealed class HttpPort(ListenAddress listen, HttpSettings settings)
         }
     }
 
-    private static void AddServices(IServiceCollection services) =>
+    private static void AddServices(IServiceCollection services)
+    {
         services.AddRoutingCore().AddAuthorization().AddHealthChecks().AddDistCache();
+        services.AddSingleton<PeerJobs>().AddSingleton<JobRoutes>().AddSingleton<MetricsRoute>();
+    }
 
     private void AddPipeline(IApplicationBuilder app)
     {
-        // Probes have no password. Each answer is one word.
+        // Probes have no password. Each answer is one word. With Strict, the library adds its readiness check to the last two routes.
         app.UseHealthChecks("/health/live", new HealthCheckOptions { Predicate = static _ => false });
         app.UseHealthChecks("/health/ready");
         app.UseHealthChecks(
@@ -80,25 +83,10 @@ internal sealed class HttpPort(ListenAddress listen, HttpSettings settings)
 
     private void MapRoutes(IEndpointRouteBuilder routes)
     {
-        routes.MapGet(ClusterStatus.Path, WriteStatusAsync).RequireAuthorization();
+        routes.ServiceProvider.GetRequiredService<JobRoutes>().MapTo(routes.MapGroup("").RequireAuthorization());
+        routes.ServiceProvider.GetRequiredService<MetricsRoute>().MapTo(routes).RequireAuthorization();
         routes
             .MapDistCacheDashboard("/", options => (options.ShowKeys, options.ShowValues) = (settings.ShowKeys, settings.ShowValues))
             .RequireAuthorization();
-    }
-
-    private static async Task WriteStatusAsync(HttpContext context)
-    {
-        var services = context.RequestServices;
-        var report = await services.GetRequiredService<HealthCheckService>().CheckHealthAsync(context.RequestAborted);
-        var members = services.GetRequiredService<DistCacheCluster>().View.Members;
-        var status = new ClusterStatus(
-            services.GetRequiredService<IOptions<DistCacheOptions>>().Value.Cluster.Name,
-            members.First(static member => member.IsSelf).NodeName,
-            report.Status.ToString(),
-            string.Join(' ', report.Entries.Values.Select(static entry => entry.Description)),
-            [.. members.Select(MemberStatus.Of)]
-        );
-        context.Response.Headers.CacheControl = "no-store";
-        await context.Response.WriteAsJsonAsync(status, ClusterStatus.Format, context.RequestAborted);
     }
 }

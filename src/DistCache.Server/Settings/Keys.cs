@@ -4,12 +4,20 @@ namespace DistCache.Server.Settings;
 internal static class Keys
 {
     public const string Root = "DistCache";
+    public const string Strict = "DistCache:Strict";
+    public const string Secret = "DistCache:Secret";
+    public const string AcceptedSecrets = "DistCache:AcceptedSecrets";
+    public const string RetiredSecrets = "DistCache:RetiredSecrets";
     public const string ClusterName = "DistCache:Cluster:Name";
     public const string NodeName = "DistCache:Cluster:NodeName";
     public const string PeerListen = "DistCache:Cluster:Listen";
     public const string PeerAdvertise = "DistCache:Cluster:Advertise";
     public const string Seeds = "DistCache:Cluster:Seeds";
     public const string SharedSecret = "DistCache:Cluster:SharedSecret";
+    public const string AcceptedPeerSecrets = "DistCache:Cluster:AcceptedSecrets";
+    public const string Authentication = "DistCache:Cluster:Authentication";
+    public const string Encryption = "DistCache:Cluster:Encryption";
+    public const string Tls = "DistCache:Cluster:Tls";
     public const string SizeLimit = "DistCache:Memory:SizeLimit";
     public const string ProtectedPrefixes = "DistCache:Memory:ProtectedPrefixes";
     public const string Folder = "DistCache:Persistence:Folder";

@@ -53,6 +53,9 @@ internal sealed record ListenAddress(Port Port, string Host, int FirstPort, int 
         }
     }
 
+    /// <summary>The address at which a program on the same machine reaches the port.</summary>
+    public ListenAddress FromThisMachine() => Host is "0.0.0.0" or "[::]" ? this with { Host = "127.0.0.1" } : this;
+
     public override string ToString() => FirstPort == LastPort ? $"{Host}:{FirstPort}" : $"{Host}:{FirstPort}-{LastPort}";
 
     private static ListenAddress? Parse(Port port, string text)

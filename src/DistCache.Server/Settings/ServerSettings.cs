@@ -9,6 +9,9 @@ internal sealed class ServerSettings
     private static readonly string[] SectionsOfApplications = ["DistCache:Hybrid", "DistCache:DataProtection"];
     private static readonly string[] SectionNames =
     [
+        "Strict",
+        "Secret",
+        "AcceptedSecrets",
         "Cluster",
         "Memory",
         "DiskTier",
@@ -20,20 +23,24 @@ internal sealed class ServerSettings
     ];
 
     private readonly SettingValues _values = Defaults.Create();
-    private readonly List<(string Names, string Reason)> _ignored = [];
+    private readonly List<(string[] Names, string Reason)> _ignored = [];
 
     private ServerSettings() { }
 
-    /// <summary>Settings without effect that are no error, because an application may share the file or the environment.</summary>
-    public IReadOnlyList<(string Names, string Reason)> Ignored => _ignored;
+    /// <summary>Settings without effect. Only Strict refuses them, because an application may share the file or the environment.</summary>
+    public IReadOnlyList<(string[] Names, string Reason)> Ignored => _ignored;
 
     public string? this[string key] => _values.GetValueOrDefault(key);
 
     /// <exception cref="CommandException">The file cannot be read.</exception>
-    public static ServerSettings Read(string? configPath, SettingValues flags)
+    public static ServerSettings Read(string[]? configPaths, SettingValues flags)
     {
         var settings = new ServerSettings();
-        settings._values.OverrideWith(configPath is null ? [] : ConfigFile.Read(configPath));
+        foreach (var path in configPaths ?? [])
+        {
+            settings._values.OverrideWith(ConfigFile.Read(path));
+        }
+
         settings._values.OverrideWith(settings.ReadEnvironment());
         settings._values.OverrideWith(flags);
         settings._values[Keys.SizeLimit] = settings[Keys.SizeLimit] ?? Defaults.SizeLimit();
@@ -60,8 +67,11 @@ internal sealed class ServerSettings
         return variables;
     }
 
+    /// <summary>Kubernetes sets variables such as DISTCACHE_REDIS_PORT and DISTCACHE_REDIS_SERVICE_HOST for each service.</summary>
     private static bool LacksUnderscore(string variable) =>
-        SectionNames.Any(section => variable.StartsWith($"{Keys.Root}_{section}", StringComparison.OrdinalIgnoreCase));
+        !variable.Contains("_SERVICE_", StringComparison.Ordinal)
+        && !variable.Contains("_PORT", StringComparison.Ordinal)
+        && SectionNames.Any(section => variable.StartsWith($"{Keys.Root}_{section}", StringComparison.OrdinalIgnoreCase));
 
     private static bool IsUnused(string key) =>
         !UsedSections.Any(section => Keys.IsWithin(key, section)) || SectionsOfApplications.Any(section => Keys.IsWithin(key, section));
@@ -77,7 +87,7 @@ internal sealed class ServerSettings
 
     private void Ignore(IEnumerable<string> names, string reason)
     {
-        if (string.Join(", ", names.Order(StringComparer.Ordinal)) is [_, ..] list)
+        if (names.Order(StringComparer.Ordinal).ToArray() is [_, ..] list)
         {
             _ignored.Add((list, reason));
         }

@@ -5,7 +5,14 @@ namespace DistCache.Server.Settings;
 /// <summary>Values by their full configuration keys, which are case-insensitive.</summary>
 internal sealed class SettingValues() : Dictionary<string, string?>(StringComparer.OrdinalIgnoreCase)
 {
-    private static readonly string[] Lists = [Settings.Keys.Seeds, Settings.Keys.ProtectedPrefixes];
+    private static readonly string[] Lists =
+    [
+        Settings.Keys.Seeds,
+        Settings.Keys.ProtectedPrefixes,
+        Settings.Keys.AcceptedSecrets,
+        Settings.Keys.RetiredSecrets,
+        Settings.Keys.AcceptedPeerSecrets,
+    ];
 
     /// <summary>Reads the keys that have a value or an explicit null, but not the sections above them.</summary>
     public static SettingValues From(IConfigurationBuilder source)

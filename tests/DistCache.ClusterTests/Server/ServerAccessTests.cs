@@ -10,10 +10,23 @@ internal sealed class ServerAccessTests : ServerTest
 {
     private const string PeerTls = "--set Cluster:Tls:CertificatePath=both.pem --set Cluster:Tls:AuthorityPath=certificate.pem";
 
-    private static readonly string[] OperatorPaths = ["", "status", "search?prefix=a", "key?name=a", "live"];
+    private static readonly string[] OperatorPaths =
+    [
+        "",
+        "status",
+        "search?prefix=a",
+        "key?name=a",
+        "live",
+        "metrics",
+        "check",
+        "may-stop",
+        "save",
+        "forget",
+    ];
 
     [TestCase("--listen *:0", "peer port .* neither a shared secret nor mutual TLS.*--secret-file")]
     [TestCase($"--listen 0.0.0.0:0 {PeerTls} --set Cluster:Tls:RequireClientCertificate=false", "nor mutual TLS")]
+    [TestCase("--listen *:0 --secret-file secret --set Cluster:Authentication=Sent", "stages admit peers without a secret")]
     [TestCase("--advertise cache.invalid:7600", "peer port is advertised to other machines")]
     [TestCase("--redis 0.0.0.0:0 --secret-file secret --http-password-file secret", "Redis port .* no password.*--redis-password-file")]
     [TestCase("--http [::]:0 --secret-file secret --redis-password-file secret", "HTTP port .* no password.*--http-password-file")]

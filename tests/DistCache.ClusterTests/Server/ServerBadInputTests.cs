@@ -11,8 +11,21 @@ internal sealed class ServerBadInputTests : ServerTest
     [TestCase("", "The commands are serve, status")]
     [TestCase("serve --password never-printed", "--password. is an unknown flag.*--secret-file")]
     [TestCase("status --password=never-printed", "--password. is an unknown flag.*--http-password-file")]
+    [TestCase("backup", "argument missing")]
     [TestCase("serve --data --verbose", "--data has no value")]
     public Task CommandLine_ThatIsWrong_NamesWhatIsAllowed(string line, string pattern) => AssertFailsAsync(line, pattern, exitCode: 2);
+
+    [TestCase("may-stop 127.0.0.1:0 --wait 90", "--wait is .90.*such as 90s")]
+    [TestCase("check 127.0.0.1:0 --allow all", "--allow is .all.*open-port")]
+    [TestCase("check 127.0.0.1:0 --cluster shop", "An address is for a server's HTTP port, but --cluster")]
+    [TestCase("check --peer", "no seed.*--seeds")]
+    [TestCase("check --seeds :::", "Cluster.Seeds")]
+    [TestCase("save --set Memory:SizeLimit=1GB", "SizeLimit has no effect on this command")]
+    [TestCase("save --secret-file secret --app-secret-file secret", "Remove one of the two")]
+    [TestCase("secret --peer", "DistCache__Secret")]
+    [TestCase("secret --peer --app-secret-file secret", "32 random bytes")]
+    [TestCase("secret --app-secret-file secret", "no effect.*--peer")]
+    public Task Job_WithWrongInput_NamesTheRemedy(string line, string pattern) => AssertFailsAsync(line, pattern);
 
     [TestCase("--memory lots", "lots.*such as 512MB")]
     [TestCase("--redis 6379", "--redis.*6379.*must be host:port")]
@@ -29,6 +42,10 @@ internal sealed class ServerBadInputTests : ServerTest
     [TestCase("--set Http:CertificatePath=secret", "secret. cannot be used.*PEM")]
     [TestCase("--set Redis:CertificatePath=missing", " Redis:CertificatePath is .missing")]
     [TestCase("--set Cluster:SharedSecret=never-printed", "variable DistCache__Cluster__SharedSecret")]
+    [TestCase("--set Secret=never-printed", "variable DistCache__Secret")]
+    [TestCase("--set Cluster:AcceptedSecrets:0=never-printed", "variable DistCache__Cluster__AcceptedSecrets__0")]
+    [TestCase("--strict", "Strict needs a secret.*--secret-file.*distcache secret")]
+    [TestCase("--strict --secret-file secret", "32 random bytes")]
     [TestCase("--memory 1GB --set Memory:SizeLimit=2GB", "SizeLimit twice")]
     [TestCase("--config missing.json", "missing.json. cannot be read.*Give the path")]
     [TestCase("--secret-file .", "it is a folder")]

@@ -21,7 +21,9 @@ internal sealed class ServerClusterTests : ServerTest
         Variables.Remove("DistCache__Cluster__Name");
         var ports = FreePorts.Take(2);
         var (first, second) = ($"127.0.0.1:{ports[0]}", $"127.0.0.1:{ports[1]}");
+        var secret = DistCacheSecrets.Create();
         WriteFile("cache.json", json);
+        WriteFile("secret", DistCacheSecrets.DerivePeerSecret(secret));
         var flags = $"--config cache.json --secret-file secret --seeds {first}";
         var servers = await Task.WhenAll(ServeAsync($"{flags} --listen {first}"), ServeAsync($"{flags} --listen {second}"));
 
@@ -31,7 +33,7 @@ internal sealed class ServerClusterTests : ServerTest
         builder.Services.AddDistCache(builder.Configuration.GetSection("DistCache"));
         builder.Services.Configure<DistCacheOptions>(options =>
         {
-            (options.Cluster.Listen, options.Cluster.NodeName, options.Cluster.SharedSecret) = ("127.0.0.1:0", "application", Secret);
+            (options.Cluster.Listen, options.Cluster.NodeName, options.Secret) = ("127.0.0.1:0", "application", secret);
             options.Cluster.JoinTimeout = Wait.DefaultTimeout;
             options.Cluster.Seeds.Clear();
             options.Cluster.Seeds.Add(second);

@@ -41,6 +41,14 @@ internal sealed record ServerProcess(ChildProcess Process, string Peer, string R
         return (response.StatusCode, await response.Content.ReadAsStringAsync());
     }
 
+    public async Task<HttpStatusCode> SendAsync(HttpMethod method, string path, params (string Name, string Value)[] headers)
+    {
+        using var request = new HttpRequestMessage(method, new Uri(Url, path));
+        Array.ForEach(headers, header => request.Headers.Add(header.Name, header.Value));
+        using var response = await Browser.SendAsync(request);
+        return response.StatusCode;
+    }
+
     public static string Basic(string password) => $"Basic {Convert.ToBase64String(Encoding.UTF8.GetBytes($"anyone:{password}"))}";
 
     public Task WaitForOwnersAsync(int count) =>

@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using NUnit.Framework.Interfaces;
 
 namespace DistCache.ClusterTests;
@@ -73,6 +74,20 @@ internal abstract class ServerTest
     protected Task<ServerProcess> ServeAsync(string flags = "") => ServerProcess.WaitUntilReadyAsync(Start($"serve {flags}"));
 
     protected async Task<string> RunAsync(string line) => (await Start(line).WaitForExitAsync()).EnsureSuccess().Output;
+
+    protected async Task<JsonNode> RunForJsonAsync(string line, int exitCode = 0)
+    {
+        var result = await Start($"{line} --json").WaitForExitAsync();
+        Assert.That(result.ExitCode, Is.EqualTo(exitCode), result.Output + result.Errors);
+        return JsonNode.Parse(result.Output)!;
+    }
+
+    /// <summary>The findings of <c>check</c>, each as "level id nodes: problem".</summary>
+    protected async Task<string[]> CheckAsync(string flags, int exitCode = 3) =>
+        [
+            .. from found in (await RunForJsonAsync($"check {flags}", exitCode))["findings"]!.AsArray()
+            select $"{found["level"]} {found["id"]} {string.Join(',', found["nodes"]!.AsArray())}: {found["problem"]}",
+        ];
 
     /// <summary>Demands that the command fails with a message that matches the pattern.</summary>
     protected async Task<ProcessResult> AssertFailsAsync(string line, string pattern, int exitCode = 1)

@@ -21,6 +21,7 @@ internal sealed class ServerToolTests : ServerTest
         var server = await ServeAsync();
         Assert.That(await server.RedisAsync("set greeting hello", "get greeting"), Is.EqualTo(["OK", "hello"]));
         Assert.That(await RunAsync($"status {server.Url.Authority}"), Does.Match($"{server.Peer} .*Alive .*100.0%"));
+        Assert.That((await server.GetAsync("metrics")).Text, Does.Contain("distcache_"));
         await server.StopAsync();
     }
 
@@ -47,9 +48,11 @@ internal sealed class ServerToolTests : ServerTest
     }
 
     [Test]
-    public async Task Help_OfEachCommand_ListsFlagsThatTheManualExplains([Values("serve", "status")] string command)
+    public async Task Help_OfEachCommand_ListsFlagsThatTheManualExplains(
+        [Values("serve", "status", "check", "may-stop", "backup", "secret")] string command
+    )
     {
-        var page = await File.ReadAllTextAsync(RepositoryRoot.Combine("docs", "server.md"));
+        var page = await File.ReadAllTextAsync(RepositoryRoot.Combine("docs", command == "serve" ? "server.md" : "tool.md"));
         var flags = Regex
             .Matches(await RunAsync($"{command} --help"), "(?m)(?<=^  )--[a-z-]+")
             .Select(static match => match.Value)

@@ -20,10 +20,23 @@ internal sealed class AdminResponder(DistCacheCluster cluster, OwnDetails detail
                 JsonSerializer.SerializeToUtf8Bytes(await details.ReadAsync().ConfigureAwait(false), DetailsJson.Default.MemberDetails)
             ),
             AdminRequest.MayStop => AdminReply.Of(await cluster.IsSafeToStopAsync().ConfigureAwait(false)),
+            AdminRequest.Forget => await ForgetAsync(request.Subject).ConfigureAwait(false),
             AdminRequest.BeginSnapshot => snapshots?.Begin(request.Subject) ?? NoFolder,
             AdminRequest.PollSnapshot or AdminRequest.ReadSnapshot => snapshots is null
                 ? NoFolder
                 : await snapshots.ContinueAsync(request).ConfigureAwait(false),
             _ => new AdminReply("It does not know this job. Upgrade it."),
         };
+
+    private async Task<AdminReply> ForgetAsync(string nodeName)
+    {
+        try
+        {
+            return AdminReply.Of(await cluster.ForgetAsync(nodeName).ConfigureAwait(false));
+        }
+        catch (Exception exception) when (exception is ArgumentException or InvalidOperationException or DistCacheUnavailableException)
+        {
+            return new AdminReply(exception.Message);
+        }
+    }
 }

@@ -13,7 +13,10 @@ internal sealed class ClusterBackup(AdminLink link, ReportReader reports, TimePr
 {
     private const string Moving = "Entries are moving between the servers, so the backup could lack some. Try again when they are at rest.";
 
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>How long a backup waits for the end of a rebalancing.</summary>
+    private static readonly TimeSpan RestTimeout = TimeSpan.FromSeconds(30);
 
     private readonly string _id = Guid.NewGuid().ToString("N");
 
@@ -48,7 +51,7 @@ internal sealed class ClusterBackup(AdminLink link, ReportReader reports, TimePr
 
     private async Task<Member[]> TakeSnapshotsAsync()
     {
-        var servers = await ListServersAtRestAsync().ConfigureAwait(false);
+        var servers = await WaitForRestAsync().ConfigureAwait(false);
         await AskAllAsync(AdminRequest.BeginSnapshot).ConfigureAwait(false);
 
         // A server that has finished is still asked, so that it keeps its file open.
@@ -58,7 +61,7 @@ internal sealed class ClusterBackup(AdminLink link, ReportReader reports, TimePr
         }
 
         var after = await ListServersAtRestAsync().ConfigureAwait(false);
-        return after.Select(IdentityOf).SequenceEqual(servers.Select(IdentityOf))
+        return after is not null && after.Select(IdentityOf).SequenceEqual(servers.Select(IdentityOf))
             ? servers
             : throw new DistCacheUnavailableException(Moving);
 
@@ -68,26 +71,40 @@ internal sealed class ClusterBackup(AdminLink link, ReportReader reports, TimePr
         static NodeIdentity IdentityOf(Member server) => server.Record.Identity;
     }
 
-    private async Task<Member[]> ListServersAtRestAsync()
+    private async Task<Member[]> WaitForRestAsync()
+    {
+        for (var startedAt = time.GetTimestamp(); time.GetElapsedTime(startedAt) < RestTimeout; )
+        {
+            if (await ListServersAtRestAsync().ConfigureAwait(false) is { } servers)
+            {
+                return servers;
+            }
+
+            await Task.Delay(PollInterval, time, cancellationToken).ConfigureAwait(false);
+        }
+
+        throw new DistCacheUnavailableException(Moving);
+    }
+
+    /// <summary>Null while entries are moving.</summary>
+    private async Task<Member[]?> ListServersAtRestAsync()
     {
         var list = await link.ListAsync(cancellationToken).ConfigureAwait(false);
         Member[] servers = [.. list.LiveServers];
         var report = await reports
             .ReadAsync(list with { Members = servers }, AdminLink.ReplyTimeout, cancellationToken)
             .ConfigureAwait(false);
-        var problem = report.Members.Select(FindProblem).OfType<string>().FirstOrDefault()
-            ?? (
-                servers.Length == 0 ? "No server is alive."
-                : servers.Length != list.SlotMap?.Nodes.Length ? Moving
-                : null
-            );
-        return problem is null ? servers : throw new DistCacheUnavailableException(problem);
+        if (report.Members.FirstOrDefault(static server => server.Details is null) is { Member.NodeName: var name, Problem: var problem })
+        {
+            throw new DistCacheUnavailableException(problem is null ? AdminLink.TooOld(name) : $"{name} did not answer: {problem}");
+        }
 
-        string? FindProblem(MemberReport server) =>
-            server.Problem is not null ? $"{server.Member.NodeName} did not answer: {server.Problem}"
-            : server.Details is null ? AdminLink.TooOld(server.Member.NodeName)
-            : server.ImportingSlots > 0 || server.Member.ShareOfSlots == 0 || server.Details.TableHash != list.SlotMap?.Hash ? Moving
+        return servers.Length == 0 ? throw new DistCacheUnavailableException("No server is alive.")
+            : servers.Length == list.SlotMap?.Nodes.Length && report.Members.All(IsAtRest) ? servers
             : null;
+
+        bool IsAtRest(MemberReport server) =>
+            server is { ImportingSlots: 0, Member.ShareOfSlots: > 0 } && server.Details!.TableHash == list.SlotMap!.Hash;
     }
 
     private async Task CopyAsync(Member server, string folder, string name)

@@ -1,6 +1,6 @@
 namespace DistCache;
 
-/// <summary>What the members of a cluster say of themselves. It contains no key, no value, and nothing that derives from a secret.</summary>
+/// <summary>What the members of a cluster say of themselves. It contains no key, no value and no secret.</summary>
 public sealed class ClusterReport
 {
     internal ClusterReport() { }

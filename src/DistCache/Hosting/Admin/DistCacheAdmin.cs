@@ -105,6 +105,45 @@ public sealed class DistCacheAdmin : IDisposable
         );
     }
 
+    /// <summary>Declares that a dead server is gone for good, as <see cref="DistCacheCluster.ForgetAsync"/> does.</summary>
+    /// <param name="nodeName">The name of the server. If its process still runs, a lock can get two holders.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>False if no voter has this name.</returns>
+    /// <exception cref="ArgumentException">The text cannot be the name of a node.</exception>
+    /// <exception cref="DistCacheUnavailableException">The server is not dead, or no server with the majority rule answers.</exception>
+    public async Task<bool> ForgetAsync(string nodeName, CancellationToken cancellationToken = default)
+    {
+        if (!NodeName.TryParse(nodeName, out var name))
+        {
+            throw new ArgumentException($"The name of a node is text of 1 to {NodeName.MaximumBytes} bytes.", nameof(nodeName));
+        }
+
+        var list = await _link.ListAsync(cancellationToken).ConfigureAwait(false);
+        var report = await _reports.ReadAsync(list, AdminLink.ReplyTimeout, cancellationToken).ConfigureAwait(false);
+
+        var servers = list.Members.Zip(report.Members, static (member, said) => (Member: member, said.Details)).ToArray();
+        var voter = Array.Find(servers, server => server.Member.Name != name && HasRule(server.Details));
+        if (voter.Details is null)
+        {
+            throw new DistCacheUnavailableException("No other server with Replication.MajorityLocks answers, so none can forget it.");
+        }
+
+        // This process may reach both sides of a split, while the voter takes the other side for dead.
+        if (
+            Array.Exists(servers, server =>
+                server.Member.Name == name && server.Details is { } own && own.TableHash != voter.Details.TableHash
+            )
+        )
+        {
+            throw new DistCacheUnavailableException($"{name} still answers. Only a server whose process has ended can be forgotten.");
+        }
+
+        var request = new AdminRequest(AdminRequest.Forget, nodeName);
+        return (await _link.DemandAsync(voter.Member, request, cancellationToken).ConfigureAwait(false)).IsYes;
+
+        static bool HasRule(MemberDetails? details) => details?.Settings.GetValueOrDefault("Replication.MajorityLocks") == bool.TrueString;
+    }
+
     /// <summary>Closes the connections of <see cref="Connect"/>. It does nothing in a member.</summary>
     public void Dispose() => _connections?.Dispose();
 }

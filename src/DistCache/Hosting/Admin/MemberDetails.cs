@@ -9,7 +9,7 @@ public sealed class MemberDetails
     [JsonConstructor]
     internal MemberDetails() { }
 
-    /// <summary>The result of its health check.</summary>
+    /// <summary>The result of its health check, or of its readiness check while that fails.</summary>
     [JsonInclude]
     public HealthStatus Health { get; internal set; }
 
@@ -33,9 +33,20 @@ public sealed class MemberDetails
     [JsonInclude]
     public bool RequiresEncryption { get; internal set; }
 
-    /// <summary>The settings that show an unfinished change of security, such as <c>Cluster.Encryption is Sent</c>.</summary>
+    /// <summary>
+    /// How it opens connections, in words for an operator. A secret of 32 random bytes appears as a short fingerprint. A weaker secret gets
+    /// no fingerprint, so that nobody can test guesses.
+    /// </summary>
     [JsonInclude]
-    public IReadOnlyList<string> UnfinishedChanges { get; internal set; } = [];
+    public IReadOnlyList<string> SentWays { get; internal set; } = [];
+
+    /// <summary>What its peer port accepts. A member can connect if all its <see cref="SentWays"/> are among these.</summary>
+    [JsonInclude]
+    public IReadOnlyList<string> AcceptedWays { get; internal set; } = [];
+
+    /// <summary>Says which of its settings belong to the middle of a change of security; null if none does.</summary>
+    [JsonInclude]
+    public string? UnfinishedChange { get; internal set; }
 
     /// <summary>Why the majority rule grants no locks at present; null if it does, or is off.</summary>
     [JsonInclude]

@@ -11,6 +11,7 @@ namespace DistCache.Hosting;
 internal sealed class OwnDetails(
     DistCacheOptions options,
     ITopology topology,
+    Admission? admission,
     Func<IHealthCheck> createCheck,
     Func<string?> findLockProblem
 )
@@ -19,12 +20,10 @@ internal sealed class OwnDetails(
     {
         var check = createCheck();
         var context = new HealthCheckContext { Registration = new("distcache", check, failureStatus: null, tags: null) };
-        var health = await check.CheckHealthAsync(context).ConfigureAwait(false);
+        var health = admission?.Obstacle is { } obstacle
+            ? HealthCheckResult.Unhealthy(obstacle)
+            : await check.CheckHealthAsync(context).ConfigureAwait(false);
         var (security, view) = (new PeerSecurity(options), topology.Current);
-        var requiresTls = security.Encryption == SecurityStage.Required || security.Certificates == SecurityStage.Required;
-
-        // TLS from the secret always authenticates the client. TLS with certificates does so only if it asks for the client's certificate.
-        var admitsAnyTlsClient = security.Certificates != SecurityStage.Off && !options.Cluster.Tls.RequireClientCertificate;
         return new MemberDetails
         {
             Health = health.Status,
@@ -33,11 +32,13 @@ internal sealed class OwnDetails(
             IsExposed =
                 options.Cluster.Listen is { } listen
                 && !PeerAddressRange.Parse(listen).Addresses.Append(view.Self.Address).All(AdvertisedAddress.IsLoopback),
-            RequiresAuthentication = security.Authentication == SecurityStage.Required || (requiresTls && !admitsAnyTlsClient),
-            RequiresEncryption = requiresTls,
-            UnfinishedChanges = [.. FindUnfinished(security)],
+            RequiresAuthentication = !security.IsOpen,
+            RequiresEncryption = !security.AcceptsClearText,
+            SentWays = security.SentWays,
+            AcceptedWays = security.AcceptedWays,
+            UnfinishedChange = security.UnfinishedChange,
             LockProblem = findLockProblem(),
-            Settings = SettingsOfAll(security)
+            Settings = SettingsOfAll()
                 .Concat(view.Self.IsClient ? [] : SettingsOfServers())
                 .ToDictionary(
                     static setting => setting.Name,
@@ -46,31 +47,17 @@ internal sealed class OwnDetails(
         };
     }
 
-    private static IEnumerable<string> FindUnfinished(PeerSecurity security) =>
-        StagesOf(security)
-            .Where(static stage => stage.Value is SecurityStage.Accepted or SecurityStage.Sent)
-            .Select(static stage => $"{stage.Name} is {stage.Value}")
-            .Concat(security.AcceptedSecrets.Count > 0 ? ["AcceptedSecrets admits a further secret"] : []);
-
-    private static (string Name, object Value)[] StagesOf(PeerSecurity security) =>
-        [
-            ("Cluster.Authentication", security.Authentication),
-            ("Cluster.Encryption", security.Encryption),
-            ("Cluster.Tls.Stage", security.Certificates),
-        ];
-
-    private (string Name, object Value)[] SettingsOfAll(PeerSecurity security) =>
+    private (string Name, object Value)[] SettingsOfAll() =>
         [
             ("Strict", options.Strict),
-            .. StagesOf(security),
             ("Cluster.Profile", options.Cluster.Profile),
-            ("Replication.MajorityLocks", options.HasMajorityLocks),
             ("Replication.Timeout", options.Replication.Timeout),
             ("Replication.WriteAck", options.Replication.WriteAck),
         ];
 
     private (string Name, object Value)[] SettingsOfServers() =>
         [
+            ("Replication.MajorityLocks", options.HasMajorityLocks),
             ("Replication.MinimumMembers", options.Replication.MinimumMembers),
             ("Replication.ReplicaCount", options.Replication.ReplicaCount),
             ("Replication.TombstoneLifetime", options.Replication.TombstoneLifetime),

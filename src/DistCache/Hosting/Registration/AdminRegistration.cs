@@ -14,8 +14,9 @@ internal static class AdminRegistration
         var details = new OwnDetails(
             node.Options,
             engine.Topology,
+            node.Admission,
             () => DistCacheHealthChecksBuilderExtensions.CreateCheck(services),
-            () => null
+            () => engine.Locks.Majority.Describe()?.Problem
         );
         var snapshots = engine is { Restart: { OwnSave: { } save, DiskLog: { } log }, Seams.Disk: { } disk }
             ? new SnapshotSource(save, log, disk, engine.Seams.Time, engine.Context.Tasks.Stopping)

@@ -188,6 +188,13 @@ internal sealed class MessageCodecTests
     }
 
     [Test]
+    public void Admin_Encoded_HasTheBytesOfTheProtocol()
+    {
+        Assert.That(Convert.ToHexString(Encode(new AdminRequest("a", "b", 7))), Is.EqualTo("967ECE00011170CF1122334455667788A161A16207"));
+        Assert.That(Convert.ToHexString(Encode(AdminReply.Of(true))), Is.EqualTo("957FCE00011170CF1122334455667788A0C40101"));
+    }
+
+    [Test]
     public void Permit_Encoded_HasTheBytesOfTheProtocol() =>
         Assert.That(
             Convert.ToHexString(Encode(SampleMessages.Requests().OfType<PermitRequest>().Single())),

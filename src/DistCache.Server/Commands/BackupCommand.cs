@@ -1,0 +1,61 @@
+using System.CommandLine;
+using DistCache.Server.Output;
+
+namespace DistCache.Server.Commands;
+
+/// <summary>
+/// The command <c>distcache backup</c>. It uses only the peer ports, because the password of the dashboard must not reveal all values.
+/// </summary>
+internal static class BackupCommand
+{
+    private const string Remedy = "Name a new folder on a disk with enough room, where this user may write.";
+
+    private static readonly Argument<string?> Folder = Usage.Argument(
+        "folder",
+        ArgumentArity.ExactlyOne,
+        "A folder on this machine that does not exist yet."
+    );
+
+    public static Command Create()
+    {
+        var command = new Command("backup", "Copies a new snapshot of each server into a folder, through the peer ports.")
+        {
+            Folder,
+            Answer.Json,
+        };
+        PeerTarget.AddTo(command);
+        command.SetAction(RunAsync);
+        return command;
+    }
+
+    private static async Task RunAsync(ParseResult parsed, CancellationToken cancellationToken)
+    {
+        var folder = parsed.GetValue(Folder)!;
+        CommandException.ThrowIfAny(string.IsNullOrWhiteSpace(folder) ? $"The name of the folder is empty. {Remedy}" : null);
+        using var admin = PeerTarget.Connect(parsed);
+        try
+        {
+            var paths = await admin.BackUpAsync(folder, cancellationToken);
+            var files = paths
+                .Select(static file => new
+                {
+                    Server = file.Key,
+                    Path = file.Value,
+                    Bytes = new FileInfo(file.Value).Length,
+                })
+                .ToArray();
+            Answer.Print(
+                parsed,
+                new { Folder = Path.GetFullPath(folder), Files = files },
+                [
+                    .. files.Select(static file => $"{file.Path}: {Sizes.Format(file.Bytes)} from {file.Server}"),
+                    "The backup is complete. Its files are not encrypted.",
+                ]
+            );
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            throw new CommandException($"The backup cannot be written to \"{folder}\": {CommandException.ReasonOf(exception)}. {Remedy}");
+        }
+    }
+}

@@ -1,0 +1,39 @@
+using System.CommandLine;
+using DistCache.Server.Jobs;
+using DistCache.Server.Output;
+
+namespace DistCache.Server.Commands;
+
+/// <summary>The command <c>distcache check</c>.</summary>
+internal static class CheckCommand
+{
+    private static readonly string Ids = string.Join(", ", SafetyRules.Ids);
+
+    private static readonly Option<string[]> Allow = Usage.Flag<string[]>(
+        "--allow",
+        "finding,...",
+        $"Findings that do not count for the exit code: {Ids}."
+    );
+
+    public static Command Create() =>
+        new Command("check", "Names what is unsafe in a running cluster. The exit code is 3 if anything is.") { Allow }.WithJob(RunAsync);
+
+    private static async Task<int> RunAsync(ParseResult parsed, IJobs jobs, CancellationToken cancellationToken)
+    {
+        string[] allowed = [.. (parsed.GetValue(Allow) ?? []).SelectMany(static list => list.Split(',', StringSplitOptions.TrimEntries))];
+        CommandException.ThrowIfAny(allowed.Except(SafetyRules.Ids).Select(static id => $"--allow is \"{id}\"; it must be one of {Ids}."));
+
+        var result = await jobs.CheckAsync(cancellationToken);
+        result = result with
+        {
+            Findings = [.. result.Findings.Select(found => allowed.Contains(found.Id) ? found with { Level = Finding.Allowed } : found)],
+        };
+        var count = result.Findings.Count(static found => found.Level == Finding.Unsafe);
+        var summary = $"Cluster: {result.Cluster}. Live members: {result.Members}. Unsafe findings: {count}.";
+        Answer.Print(parsed, result, [.. result.Findings.SelectMany(Format), summary]);
+        return result.Safe ? ExitCodes.Done : ExitCodes.No;
+    }
+
+    private static string[] Format(Finding found) =>
+        [$"{found.Level.ToUpperInvariant()} {found.Id}: {string.Join(", ", found.Nodes)}", $"  {found.Problem}", $"  {found.Remedy}", ""];
+}

@@ -1,0 +1,39 @@
+using System.CommandLine;
+using DistCache.Server.Jobs;
+using DistCache.Server.Output;
+
+namespace DistCache.Server.Commands;
+
+/// <summary>Chooses the way to the cluster: the HTTP port of a server, unless a flag asks for the peer ports.</summary>
+internal static class Target
+{
+    /// <summary>Adds the flags of both ways, and an action that runs the job and returns its exit code.</summary>
+    public static Command WithJob(this Command command, Func<ParseResult, IJobs, CancellationToken, Task<int>> run)
+    {
+        command.Add(Answer.Json);
+        PeerTarget.AddTo(command);
+        HttpTarget.AddTo(command);
+        command.SetAction(
+            async (parsed, cancellationToken) =>
+            {
+                using var jobs = Open(parsed);
+                return await run(parsed, jobs, cancellationToken);
+            }
+        );
+        return command;
+    }
+
+    /// <summary>The library names its options, and does not know the flags.</summary>
+    public static string[] Explain(DistCacheUnavailableException exception) =>
+        exception.Message.StartsWith("No seed", StringComparison.Ordinal) ? [exception.Message, PeerTarget.Remedy] : [exception.Message];
+
+    private static IJobs Open(ParseResult parsed) =>
+        (HttpTarget.FindFlag(parsed), PeerTarget.FindFlag(parsed)) switch
+        {
+            (_, null) => HttpTarget.Open(parsed),
+            (null, _) => new PeerJobs(PeerTarget.Connect(parsed)),
+            var (http, peer) => throw new CommandException(
+                $"{http} is for a server's HTTP port, but {peer} is for the peer ports. Use one way. " + "Give peer ports with --seeds."
+            ),
+        };
+}

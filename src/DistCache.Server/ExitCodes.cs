@@ -1,0 +1,12 @@
+namespace DistCache.Server;
+
+/// <summary>The exit codes of all commands.</summary>
+internal static class ExitCodes
+{
+    public const int Done = 0;
+    public const int Failed = 1;
+    public const int WrongUsage = 2;
+
+    /// <summary>The command has worked, and its answer is no: the cluster is not safe, or the node may not stop.</summary>
+    public const int No = 3;
+}

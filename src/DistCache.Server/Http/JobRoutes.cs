@@ -1,0 +1,78 @@
+using DistCache.Server.Jobs;
+using DistCache.Server.Output;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace DistCache.Server.Http;
+
+/// <summary>The routes behind the commands. <see cref="HttpJobs"/> is the other side.</summary>
+internal sealed class JobRoutes(PeerJobs jobs, DistCacheAdmin admin, HealthCheckService health)
+{
+    public const string Status = "status";
+    public const string Check = "check";
+    public const string MayStop = "may-stop";
+    public const string Save = "save";
+    public const string Forget = "forget";
+
+    /// <summary>
+    /// Each POST needs this header. A browser adds a remembered password to the requests of any web site, but sends that site's own headers
+    /// only after a CORS preflight, which this port never grants.
+    /// </summary>
+    public const string Header = "DistCache-Command";
+
+    /// <summary>Probes run <c>distcache status</c>, so a frozen member must not hold up the answer.</summary>
+    private static readonly TimeSpan FiguresTimeout = TimeSpan.FromSeconds(1);
+
+    public void MapTo(IEndpointRouteBuilder routes)
+    {
+        routes.MapGet(Status, context => AnswerAsync(context, ReadStatusAsync));
+        routes.MapGet(Check, context => AnswerAsync(context, jobs.CheckAsync));
+        routes.MapGet(MayStop, context => AnswerAsync(context, token => jobs.MayStopAsync(context.Request.Query["node"], token)));
+        routes.MapPost(Save, context => AnswerAsync(context, jobs.SaveAsync));
+        routes.MapPost(Forget, context => AnswerAsync(context, token => jobs.ForgetAsync(context.Request.Query["node"].ToString(), token)));
+    }
+
+    private static async Task AnswerAsync<T>(HttpContext context, Func<CancellationToken, Task<T>> job)
+    {
+        context.Response.Headers.CacheControl = "no-store";
+        var headers = context.Request.Headers;
+        if (HttpMethods.IsPost(context.Request.Method) && (!headers.ContainsKey(Header) || headers.Origin.Count > 0))
+        {
+            await FailAsync(StatusCodes.Status403Forbidden, $"A POST needs the header \"{Header}: 1\", and must not come from a web page.");
+            return;
+        }
+
+        try
+        {
+            await context.Response.WriteAsJsonAsync(await job(context.RequestAborted), Answer.Format, context.RequestAborted);
+        }
+        catch (Exception exception) when (exception is DistCacheUnavailableException or CommandException)
+        {
+            await FailAsync(StatusCodes.Status409Conflict, exception.Message);
+        }
+
+        Task FailAsync(int code, string error) =>
+            Results.Json(new JobFailure(error), Answer.Format, statusCode: code).ExecuteAsync(context);
+    }
+
+    private async Task<ClusterStatus> ReadStatusAsync(CancellationToken cancellationToken)
+    {
+        var cluster = await admin.ReadReportAsync(FiguresTimeout, cancellationToken);
+        var own = await health.CheckHealthAsync(cancellationToken);
+
+        // The readiness check has something to add only when it fails.
+        var checks = own.Entries.Values.Where(static check => check.Status != HealthStatus.Healthy || !check.Tags.Contains("ready"));
+        return new ClusterStatus(
+            cluster.ClusterName,
+            cluster.Members.First(static node => node.Member.IsSelf).Member.NodeName,
+            own.Status.ToString(),
+            string.Join(' ', checks.Select(static check => check.Description).Distinct()),
+            [.. cluster.Members.Select(MemberStatus.Of)]
+        );
+    }
+}
+
+/// <summary>The body of an answer that refuses a job, or says why the job has failed.</summary>
+internal sealed record JobFailure(string Error);

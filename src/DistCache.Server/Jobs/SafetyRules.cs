@@ -1,0 +1,216 @@
+using DistCache.Server.Output;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace DistCache.Server.Jobs;
+
+/// <summary>Finds what is unsafe in the report of a cluster. What cannot be checked is unsafe too.</summary>
+internal sealed class SafetyRules(ClusterReport report)
+{
+    /// <summary>Default memory limits follow the machine, and machines of one type differ a little.</summary>
+    private const double MemoryTolerance = 1.1;
+
+    private static readonly (string Id, Func<SafetyRules, IEnumerable<Finding>> Find)[] Rules =
+    [
+        ("open-port", static rules => rules.FindOpenPorts()),
+        ("clear-text", static rules => rules.FindClearText()),
+        ("unfinished-change", static rules => rules.FindUnfinishedChanges()),
+        ("security-differs", static rules => rules.CompareSecurity()),
+        ("settings-differ", static rules => rules.CompareSettings()),
+        ("versions-differ", static rules => rules.CompareReleases()),
+        ("few-copies", static rules => rules.CountCopies()),
+        ("one-zone", static rules => rules.CompareZones()),
+        ("no-majority-rule", static rules => rules.FindUnguardedLocks()),
+        ("no-quorum", static rules => rules.FindStoppedLocks()),
+        ("split", static rules => rules.CompareSlotMaps()),
+        ("no-answer", static rules => rules.FindSilentMembers()),
+        ("too-old", static rules => rules.FindOldMembers()),
+        ("not-healthy", static rules => rules.FindOtherTrouble()),
+    ];
+
+    private readonly MemberReport[] _members = report.LiveMembers();
+    private readonly MemberReport[] _servers = report.LiveServers();
+
+    public static IEnumerable<string> Ids => Rules.Select(static rule => rule.Id);
+
+    public Finding[] Apply() => [.. from rule in Rules from finding in rule.Find(this) select finding with { Id = rule.Id }];
+
+    private Finding[] FindOpenPorts() =>
+        About(
+            _members.Where(static node => node.Details is { IsExposed: true, RequiresAuthentication: false }),
+            "The peer port admits everyone who can reach it, so they can read and change all entries.",
+            "Set Strict and a secret from \"distcache secret\". For a running cluster, follow docs/changing-security.md."
+        );
+
+    private Finding[] FindClearText() =>
+        About(
+            _members.Where(static node => node.Details is { IsExposed: true, RequiresEncryption: false }),
+            "The peer port accepts clear text, so entries can cross the network unencrypted.",
+            "Bring Cluster.Encryption to Required: see docs/changing-security.md. Behind a mesh that encrypts, use --allow clear-text."
+        );
+
+    private IEnumerable<Finding> FindUnfinishedChanges() =>
+        ByProblem(static node => node.Details?.UnfinishedChange, "Follow the remaining steps in docs/changing-security.md.");
+
+    private IEnumerable<Finding> CompareSecurity()
+    {
+        const string Remedy = "Finish the present step on all nodes before the next step. If it is finished, look for a mistyped secret.";
+        return
+        [
+            .. Compare("What the peer port accepts", static node => Join(node.Details?.AcceptedWays), Remedy),
+            .. Compare("What the node sends", static node => Join(node.Details?.SentWays), Remedy),
+            .. ByProblem(FindRefusers, Remedy),
+        ];
+
+        static string? Join(IEnumerable<string>? ways) => ways is null ? null : $"[{string.Join(", ", ways)}]";
+
+        string? FindRefusers(MemberReport node) =>
+            node.Details is { SentWays: var sent }
+            && Array.FindAll(_members, other => other.Details is { } port && sent.Except(port.AcceptedWays).Any()) is [_, ..] refusers
+                ? $"New connections to {refusers.Listed()} are refused, because they use {Join(sent)}."
+                : null;
+    }
+
+    private IEnumerable<Finding> CompareSettings()
+    {
+        const string Remedy = "Give these nodes the same value, with a rolling restart.";
+        var names = _members.SelectMany(static node => node.Details?.Settings.Keys ?? []).Distinct();
+        var isMemoryUneven = _servers.Max(static node => node.LimitBytes) > MemoryTolerance * _servers.Min(static node => node.LimitBytes);
+        return names
+            .SelectMany(name => Compare(name, node => SettingOf(node, name), Remedy))
+            .Concat(isMemoryUneven ? Compare("Memory.SizeLimit", LimitOf, $"The smallest server fills first. {Remedy}") : []);
+
+        static string? LimitOf(MemberReport node) =>
+            node is { Member.Role: ClusterRole.Server, LimitBytes: { } limit } ? Sizes.Format(limit) : null;
+    }
+
+    private Finding[] CompareReleases() => Compare("The release", static node => node.Release, "Finish the rolling upgrade.");
+
+    private Finding[] CountCopies() =>
+        _servers.Length == 0 ? About(_members, "No server is alive, so no entry has a copy.", "Start at least two servers.")
+        : Math.Min(report.Copies, _servers.Length) < 2
+            ? About(
+                _servers,
+                "Each entry has only one copy, so the crash of one server loses entries.",
+                "Run at least two servers, with Replication.ReplicaCount of 1 or more."
+            )
+        :
+        [
+            .. About(
+                _servers.Where(node => NumberOf(node, "Replication.ReplicaCount") >= _servers.Length),
+                $"Replication.ReplicaCount asks for more copies than {_servers.Length} servers can hold.",
+                "Start more servers, or lower the setting."
+            ),
+            .. About(
+                _servers.Where(static node => SettingOf(node, "Replication.WriteAck") == nameof(WriteAck.Primary)),
+                "A write is acknowledged while it has only one copy, so the crash of one server can lose it.",
+                "Set Replication.WriteAck to Majority."
+            ),
+        ];
+
+    private Finding[] CompareZones()
+    {
+        const string Remedy = "Run equally many servers in two or more zones, and set Cluster.Zone on each server.";
+        var zones = _servers.Select(static node => node.Member.Zone).Distinct().ToArray();
+        var unknown = _servers.Where(static node => node.Member.Zone.Length == 0);
+        return report.Copies < 2 ? []
+            : zones.Contains("")
+                ? About(
+                    unknown,
+                    "Cluster.Zone is not set, so all copies of an entry may be in one zone.",
+                    Remedy,
+                    zones.Length == 1 ? Finding.Note : Finding.Unsafe
+                )
+            : zones is [var zone] ? About(_servers, $"All copies are in the zone \"{zone}\".", Remedy)
+            : report.ShareInOneZone > 0
+                ? About(_servers, $"{report.ShareInOneZone * 100:0.##}% of the keys have all their copies in one zone.", Remedy)
+            : [];
+    }
+
+    private Finding[] FindUnguardedLocks()
+    {
+        const string Remedy = "Set Strict or Replication.MajorityLocks on all servers.";
+        var unguarded = _servers.Where(static node => SettingOf(node, "Replication.MajorityLocks") == bool.FalseString);
+        return _servers.All(node => NumberOf(node, "Replication.MinimumMembers") > _servers.Length / 2)
+            ? About(
+                unguarded,
+                "Locks rely on Replication.MinimumMembers, which is no majority once the cluster grows.",
+                Remedy,
+                Finding.Note
+            )
+            : About(unguarded, "After a split of the network, a lock can have two holders, and a singleton can run twice.", Remedy);
+    }
+
+    private IEnumerable<Finding> FindStoppedLocks() =>
+        ByProblem(
+            static node => node.Details?.LockProblem,
+            "If this lasts for more than 30 s, follow \"When the majority is lost\" in docs/locks.md."
+        );
+
+    private Finding[] CompareSlotMaps() =>
+        Compare(
+            "The slot map",
+            static node => node.Details is { } details ? $"{details.TableHash:x16}" : null,
+            "That is normal for some seconds after a start or a stop. If it lasts, check the seeds and the network between these groups."
+        );
+
+    private IEnumerable<Finding> FindSilentMembers() =>
+        [
+            .. ByProblem(
+                static node => node.Problem is null ? null : $"The node was not checked, because it did not answer: {node.Problem}",
+                "Read its log, and check that its advertised address can be reached from here."
+            ),
+            .. report.RefusingSeeds.Select(static refusal => new Finding(
+                "",
+                [refusal.Split(": ")[0]],
+                $"A seed refuses the connection. {refusal}",
+                "Give it the cluster name, the secret and the TLS settings of the members, or remove it from the seeds."
+            )),
+            .. About(
+                report.Members.Where(static node => node.Member is { State: MemberState.Dead, Role: ClusterRole.Server }),
+                "The server was declared dead.",
+                "Start it again, unless it has been replaced. If it still runs, check the network.",
+                Finding.Note
+            ),
+        ];
+
+    private Finding[] FindOldMembers() =>
+        About(
+            _members.Where(static node => node is { Problem: null, Details: null }),
+            "Release 0.3 and earlier do not report their security or their settings, and lack the majority rule.",
+            "Upgrade these nodes."
+        );
+
+    private IEnumerable<Finding> FindOtherTrouble()
+    {
+        return ByProblem(
+            static node =>
+                node.Details is { Health: not HealthStatus.Healthy } details && !HasOwnRule(details)
+                    ? $"{details.Health}. {details.HealthDescription}"
+                    : null,
+            "Read the node's log. docs/operations.md explains each description."
+        );
+
+        // The health check appends these two problems to the description of a node that is otherwise healthy.
+        static bool HasOwnRule(MemberDetails details) =>
+            (details.UnfinishedChange ?? details.LockProblem) is not null
+            && details.HealthDescription.Contains(" members are alive.", StringComparison.Ordinal);
+    }
+
+    private Finding[] Compare(string subject, Func<MemberReport, string?> valueOf, string remedy)
+    {
+        var groups = _members.GroupBy(valueOf).Where(static group => group.Key is not null).ToArray();
+        var values = string.Join("; ", groups.Select(static group => $"{group.Key} on {group.Listed()}"));
+        return groups.Length < 2 ? [] : About(groups.SelectMany(static group => group), $"{subject} differs: {values}.", remedy);
+    }
+
+    private IEnumerable<Finding> ByProblem(Func<MemberReport, string?> problemOf, string remedy) =>
+        _members.GroupBy(problemOf).SelectMany(group => group.Key is { } problem ? About(group, problem, remedy) : []);
+
+    /// <summary>One finding, or none if there are no such nodes. <see cref="Apply"/> adds the id.</summary>
+    private static Finding[] About(IEnumerable<MemberReport> nodes, string problem, string remedy, string level = Finding.Unsafe) =>
+        nodes.Names() is [_, ..] names ? [new Finding(Id: "", names, problem, remedy, level)] : [];
+
+    private static string? SettingOf(MemberReport node, string name) => node.Details?.Settings.GetValueOrDefault(name);
+
+    private static int? NumberOf(MemberReport node, string name) => int.TryParse(SettingOf(node, name), out var number) ? number : null;
+}

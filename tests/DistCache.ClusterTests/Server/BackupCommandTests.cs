@@ -1,0 +1,65 @@
+using System.Runtime.Versioning;
+
+namespace DistCache.ClusterTests;
+
+/// <summary>A backup counts only if it can be restored.</summary>
+[Parallelizable]
+[Platform(ClusterTest.Unix)]
+[UnsupportedOSPlatform("windows")]
+internal sealed class BackupCommandTests : ServerTest
+{
+    private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+
+    /// <summary>Makes each snapshot longer than the pieces in which it travels.</summary>
+    private static readonly string Padding = new('x', 16_000);
+
+    private static readonly int[] Numbers = [.. Enumerable.Range(0, 300)];
+
+    /// <summary>Without replicas, each snapshot is needed.</summary>
+    [Test]
+    public async Task Backup_UnderWrites_RestoresAllThatWasAcknowledgedBefore()
+    {
+        Variables["DistCache__Replication__ReplicaCount"] = "0";
+        var first = await ServeAsync("--data a --secret-file secret");
+        var second = await ServeAsync($"--data b --secret-file secret --seeds {first.Peer}");
+        await Task.WhenAll(first.WaitForOwnersAsync(2), second.WaitForOwnersAsync(2));
+        var peers = $"--seeds {second.Peer} --secret-file secret";
+        await first.RedisAsync("set removed 1");
+        await RunAsync($"backup earlier {peers}");
+        await first.RedisAsync([.. Numbers.Select(static i => $"set large{i} {i}{Padding}"), "del removed"]);
+
+        var rounds = 0;
+        Task<string>? backup = null;
+        while (backup is not { IsCompleted: true })
+        {
+            rounds++;
+            await first.RedisAsync(Numbers.Select(static i => $"incr counter{i}"));
+            backup ??= RunAsync($"backup copy {peers}");
+        }
+
+        Assert.That(await backup, Does.Contain(first.Peer).And.Contain(second.Peer));
+        var copy = Path.Combine(Folder, "copy");
+        Assert.That(File.GetUnixFileMode(copy), Is.EqualTo(Private | UnixFileMode.UserExecute));
+        Assert.That(Directory.GetFiles(copy).Select(File.GetUnixFileMode), Is.EqualTo([Private, Private]));
+        await AssertFailsAsync($"backup copy {peers}", "exists already");
+        await AssertFailsAsync($"backup secret/copy {peers}", "cannot be written.*Name a new folder");
+
+        // Unlike a save, a backup leaves the hand-over on.
+        await second.StopAsync();
+        await AssertLargeValuesAsync(first);
+        await first.Process.KillAsync();
+
+        var restored = await ServeAsync("--data copy");
+        await Wait.UntilAsync(() => restored.Process.Output.Split("[801]").Length == 3, "both snapshots are loaded");
+        await AssertLargeValuesAsync(restored);
+        var counters = await restored.RedisAsync(Numbers.Select(static i => $"incrby counter{i} 0"));
+        Assert.That(counters.Select(int.Parse), Has.Exactly(Numbers.Length).InRange(1, rounds));
+        Assert.That(await restored.RedisAsync("exists removed"), Is.EqualTo(["0"]));
+    }
+
+    private static async Task AssertLargeValuesAsync(ServerProcess server) =>
+        Assert.That(
+            await server.RedisAsync(Numbers.Select(static i => $"get large{i}")),
+            Is.EqualTo(Numbers.Select(static i => $"{i}{Padding}"))
+        );
+}

@@ -1,0 +1,98 @@
+namespace DistCache.ClusterTests;
+
+/// <summary>The tool beside applications that have no dedicated server.</summary>
+[Parallelizable]
+[Platform(ClusterTest.Unix)]
+internal sealed class EmbeddedClusterTests : ServerTest
+{
+    private const string Peers = "--peer --config appsettings.json --config appsettings.Production.json";
+
+    [Test]
+    public async Task Check_OfACarelessCluster_NamesEachNodeAndLeavesNoTrace()
+    {
+        await using var cluster = CreateCluster("--DistCache:Cluster:Zone=east");
+        await Task.WhenAll(
+            cluster.StartAsync(
+                0,
+                null,
+                $"--DistCache:Cluster:Listen=0.0.0.0:{cluster.AddressOf(0).Split(':')[1]}",
+                $"--DistCache:Cluster:Advertise={cluster.AddressOf(0)}",
+                "--DistCache:Memory:SizeLimit=64MiB"
+            ),
+            cluster.StartAsync(
+                1,
+                null,
+                "--DistCache:Replication:WriteAck=Primary",
+                "--DistCache:Memory:SizeLimit=32MiB",
+                $"--DistCache:Cluster:SharedSecret={Secret}",
+                "--DistCache:Cluster:Authentication=Accepted"
+            )
+        );
+        await cluster.WaitUntilAgreedAsync();
+        await RunAsync($"may-stop {Peers} --wait 5m");
+
+        var findings = await CheckAsync($"{Peers} --allow clear-text");
+        string[] expected =
+        [
+            "unsafe open-port node-1:",
+            "allowed clear-text node-1:",
+            "unsafe unfinished-change node-2: .*Authentication is Accepted",
+            "unsafe security-differs node-1,node-2: .*accepts.*a weak secret",
+            "unsafe settings-differ .*WriteAck differs: Majority on node-1; Primary on node-2",
+            "unsafe settings-differ .*SizeLimit differs: 64MiB on node-1; 32MiB on node-2",
+            "unsafe few-copies node-2:",
+            "unsafe one-zone node-1,node-2: .*east",
+            "unsafe no-majority-rule node-1,node-2:",
+        ];
+        Assert.That(findings, Has.None.Contain("not-healthy"), "The unfinished change is reported only once.");
+        Array.ForEach(expected, pattern => Assert.That(findings, Has.One.Match(pattern)));
+        await RunAsync($"check {Peers} --allow {string.Join(',', findings.Select(static found => found.Split(' ')[1]))}");
+        await AssertFailsAsync($"forget node-3 {Peers}", "No other server with Replication.MajorityLocks");
+        Assert.That((await cluster[0].ViewAsync()).Members, Has.Exactly(2).Items);
+        Assert.That(cluster[0].Errors, Does.Not.Contain("DistCache.Server"));
+        Assert.That(Directory.GetDirectories(Folder), Is.Empty);
+    }
+
+    [Test]
+    public async Task Jobs_BesideANodeOfRelease03_WorkOrNameThatNode()
+    {
+        Variables["DistCache__Cluster__SharedSecret"] = Secret;
+        await using var cluster = CreateCluster(
+            $"--DistCache:Cluster:SharedSecret={Secret}",
+            $"--DistCache:Persistence:Folder={Path.Combine(Folder, Cluster.Self)}"
+        );
+        await Task.WhenAll(cluster.StartAsync(0, await ReleasedNode.GetProgramAsync("0.3")), cluster.StartAsync(1));
+        await cluster.WaitUntilAgreedAsync();
+        await cluster[1].SetAsync("greeting", "hello");
+        await RunAsync($"may-stop {Peers} --node node-2 --wait 5m");
+
+        Assert.That(await RunAsync($"status {Peers}"), Does.Match(@"node-1 .*% +[1-9]\d* .* 0\.3\.0"));
+        Assert.That(
+            await CheckAsync(Peers),
+            Has.One.StartWith("unsafe too-old node-1:").And.One.Match("versions-differ.*0.3.0 on node-1").And.One.StartWith("note one-zone")
+        );
+        await AssertFailsAsync($"may-stop {Peers} --node node-1", "node-1 runs release 0.3");
+        await AssertFailsAsync($"backup copy {Peers}", "node-1 runs release 0.3");
+        Assert.That(await RunAsync($"save {Peers}"), Does.Contain("node-1, node-2"));
+        Assert.That((await cluster[0].ViewAsync()).Members, Has.Exactly(2).Items);
+    }
+
+    /// <summary>Also writes the settings of the first node, whose port and folder the tool must leave alone.</summary>
+    private Cluster CreateCluster(params string[] settings)
+    {
+        var cluster = new Cluster(
+            2,
+            NodeHost.ConsoleRole,
+            network: null,
+            [ClusterTest.PatientCalls, "--DistCache:Cluster:Profile=Lan", "--DistCache:Cluster:Name=distcache", .. settings]
+        );
+        Variables.Remove("DistCache__Cluster__Name");
+        Variables["DistCache__Cluster__Listen"] = cluster.AddressOf(0);
+        WriteFile("appsettings.json", """{ "AllowedHosts": "*", "DistCache": { "Persistence": { "Folder": "data" } } }""");
+        WriteFile(
+            "appsettings.Production.json",
+            $$"""{ "DistCache": { "Cluster": { "NodeName": "node-1", "Seeds": [ "{{cluster.AddressOf(0)}}" ] } } }"""
+        );
+        return cluster;
+    }
+}
