@@ -72,18 +72,18 @@ public sealed class DistCacheOptions
     internal HashSet<string> SectionsOfPackages { get; } = new(StringComparer.OrdinalIgnoreCase);
 }
 
-/// <summary>Why a node has no <see cref="ClusterOptions.Listen"/>.</summary>
+// Why a node has no Cluster.Listen.
 internal enum LocalCause
 {
-    /// <summary>The application has set the option to an empty value.</summary>
+    // The application has set the option to an empty value.
     Chosen,
 
-    /// <summary>A strict node outside of development and tests lacks the option, perhaps because a file is missing.</summary>
+    // A strict node outside of development and tests lacks the option, perhaps because a file is missing.
     NoListen,
 
-    /// <summary>A strict node in the environment Development has no secret for the configured cluster.</summary>
+    // A strict node in the environment Development has no secret for the configured cluster.
     NoSecret,
 
-    /// <summary>A strict node runs in a test of its web application.</summary>
+    // A strict node runs in a test of its web application.
     Test,
 }

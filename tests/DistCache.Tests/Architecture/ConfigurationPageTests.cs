@@ -31,6 +31,6 @@ internal sealed partial class ConfigurationPageTests
         });
     }
 
-    [GeneratedRegex(@"^\| `[A-Z]\w*(\.\w+)+` \| `[^`]*` \|", RegexOptions.Multiline)]
+    [GeneratedRegex(@"^\| `[A-Z]\w*(\.\w+)*` \| `[^`]*` \|", RegexOptions.Multiline)]
     private static partial Regex Row();
 }

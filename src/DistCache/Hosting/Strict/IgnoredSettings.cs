@@ -58,5 +58,5 @@ internal static class IgnoredSettings
     }
 }
 
-/// <summary>Checks the settings of a service that is created only at its first use. A strict node runs these checks before it joins.</summary>
+/// <summary>Checks the settings of a service that is created at its first use. A strict node runs the check before it joins.</summary>
 internal sealed record StartCheck(Action<IServiceProvider> Run);

@@ -17,7 +17,7 @@ namespace DistCache.Hosting;
 /// <param name="services">The application's services.</param>
 internal sealed class Isolation(IServiceCollection registrations, IServiceProvider services) : IPostConfigureOptions<DistCacheOptions>
 {
-    /// <summary>Runs this step after all others, so that it sees the addresses that a test has put in place of the configured ones.</summary>
+    /// <summary>Runs this step after all others, so that it sees the addresses that a test has set.</summary>
     public static IOptionsFactory<DistCacheOptions> CreateFactory(IServiceCollection registrations, IServiceProvider services) =>
         new OptionsFactory<DistCacheOptions>(
             services.GetServices<IConfigureOptions<DistCacheOptions>>(),

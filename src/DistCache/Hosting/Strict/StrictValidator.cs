@@ -54,7 +54,7 @@ internal sealed class StrictValidator(IHostEnvironment? environment = null) : IV
         var remedy = hasSecret
             ? "Cluster.Authentication is Off; remove that setting."
             : $"Give all instances the same Secret, for example in the environment variable DistCache__Secret. {StrongSecret.MakeOne}";
-        return $"Cluster.Listen is \"{SettingText.Quote(listen)}\", and every client that reaches this port could read and write the cache. "
+        return $"Cluster.Listen is \"{SettingText.Quote(listen)}\", and every client that reaches this port could use the cache. "
             + $"With Strict, the port needs a secret or mutual TLS, except on a loopback address in the environment Development. {remedy}";
     }
 }
