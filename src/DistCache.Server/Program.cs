@@ -21,9 +21,6 @@ internal static class Program
           distcache check --peer --config appsettings.json --config appsettings.Production.json
         """;
 
-    /// <summary>The time in which an interrupted save is withdrawn, or an interrupted backup deletes its files.</summary>
-    private static readonly TimeSpan CleanUpTime = TimeSpan.FromSeconds(10);
-
     private static async Task<int> Main(string[] arguments)
     {
         var (save, backup) = (SaveCommand.Create(), BackupCommand.Create());
@@ -52,9 +49,10 @@ internal static class Program
         {
             // A server's host handles SIGTERM. The handler of System.CommandLine would end the process during the hand-over.
             var command = parsed.CommandResult.Command;
-            TimeSpan? cleanUpTime = command == save || command == backup ? CleanUpTime : null;
+            using var interruption = command == save || command == backup ? new Interruption() : null;
             return await parsed.InvokeAsync(
-                new InvocationConfiguration { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = cleanUpTime }
+                new InvocationConfiguration { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null },
+                interruption?.Token ?? CancellationToken.None
             );
         }
         catch (CommandException exception)

@@ -54,6 +54,14 @@ internal static class PeerTarget
     public static DistCacheAdmin Connect(ParseResult parsed)
     {
         var settings = ServerSettings.Read(parsed.GetValue(Config), ReadFlags(parsed));
+        if (settings.LacksSecretForStrict)
+        {
+            throw new CommandException(
+                "Strict is on, but the tool has no secret. Give it with DistCache__Secret, --app-secret-file or --secret-file. "
+                    + "For a developer's cluster that has no secret, add --set Strict=false."
+            );
+        }
+
         var used = UsedKeys
             .SelectMany(settings.KeysWithin)
             .ToDictionary(static key => key, key => settings[key], StringComparer.OrdinalIgnoreCase);

@@ -26,10 +26,7 @@ internal sealed class ExposureCheck(ServerSettings settings, DistCacheOptions op
 
     /// <summary>The library would ask for the application's secret, which a server should not get.</summary>
     public static string? FindMissingSecret(ServerSettings settings) =>
-        bool.TryParse(settings[Keys.Strict], out var isStrict)
-        && isStrict
-        && (settings[Keys.SharedSecret] ?? settings[Keys.Secret]) is null
-        && !settings.KeysWithin(Keys.Tls).Any()
+        settings.LacksSecretForStrict
             ? $"Strict needs a secret. Give one with --secret-file or {Keys.VariableOf(Keys.SharedSecret)}. "
                 + "\"distcache secret\" makes a new secret, and \"distcache secret --peer\" prints the secret for an application's cluster."
             : null;

@@ -27,14 +27,17 @@ internal sealed class JobRoutes(PeerJobs jobs, DistCacheAdmin admin, HealthCheck
 
     public void MapTo(IEndpointRouteBuilder routes)
     {
-        routes.MapGet(Status, context => AnswerAsync(context, ReadStatusAsync));
-        routes.MapGet(Check, context => AnswerAsync(context, jobs.CheckAsync));
-        routes.MapGet(MayStop, context => AnswerAsync(context, token => jobs.MayStopAsync(context.Request.Query["node"], token)));
-        routes.MapPost(Save, context => AnswerAsync(context, jobs.SaveAsync));
-        routes.MapPost(Forget, context => AnswerAsync(context, token => jobs.ForgetAsync(context.Request.Query["node"].ToString(), token)));
+        routes.MapGet(Status, Serve((_, token) => ReadStatusAsync(token)));
+        routes.MapGet(Check, Serve((_, token) => jobs.CheckAsync(token)));
+        routes.MapGet(MayStop, Serve(jobs.MayStopAsync));
+        routes.MapPost(Save, Serve((_, token) => jobs.SaveAsync(token)));
+        routes.MapPost(Forget, Serve((node, token) => jobs.ForgetAsync(node ?? "", token)));
     }
 
-    private static async Task AnswerAsync<T>(HttpContext context, Func<CancellationToken, Task<T>> job)
+    /// <summary>The job gets the query's parameter <c>node</c>.</summary>
+    private static RequestDelegate Serve<T>(Func<string?, CancellationToken, Task<T>> job) => context => AnswerAsync(context, job);
+
+    private static async Task AnswerAsync<T>(HttpContext context, Func<string?, CancellationToken, Task<T>> job)
     {
         context.Response.Headers.CacheControl = "no-store";
         var headers = context.Request.Headers;
@@ -46,7 +49,8 @@ internal sealed class JobRoutes(PeerJobs jobs, DistCacheAdmin admin, HealthCheck
 
         try
         {
-            await context.Response.WriteAsJsonAsync(await job(context.RequestAborted), Answer.Format, context.RequestAborted);
+            var result = await job(context.Request.Query["node"], context.RequestAborted);
+            await context.Response.WriteAsJsonAsync(result, Answer.Format, context.RequestAborted);
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or CommandException)
         {

@@ -27,29 +27,25 @@ internal sealed class MetricsRoute : IDisposable
 
     private RequestDelegate Start(IApplicationBuilder pipeline)
     {
+        if (bool.TryParse(Environment.GetEnvironmentVariable("OTEL_SDK_DISABLED"), out var isDisabled) && isDisabled)
+        {
+            const string Reason = "OpenTelemetry is off. Remove the variable OTEL_SDK_DISABLED.";
+            return Results.Text(Reason, statusCode: StatusCodes.Status503ServiceUnavailable).ExecuteAsync;
+        }
+
         _meters = Sdk.CreateMeterProviderBuilder()
             .ConfigureResource(static resource => resource.AddService("distcache"))
             .AddMeter("DistCache", "System.Runtime")
             .AddPrometheusExporter()
             .Build();
-        try
-        {
-            return pipeline
-                .UseOpenTelemetryPrometheusScrapingEndpoint(
-                    _meters,
-                    predicate: static _ => true,
-                    path: null,
-                    configureBranchedPipeline: null,
-                    optionsName: null
-                )
-                .Build();
-        }
-        catch (ArgumentException)
-        {
-            // A disabled SDK builds a provider that has no exporter.
-            return Results
-                .Text("OpenTelemetry is off. Remove the variable OTEL_SDK_DISABLED.", statusCode: StatusCodes.Status503ServiceUnavailable)
-                .ExecuteAsync;
-        }
+        return pipeline
+            .UseOpenTelemetryPrometheusScrapingEndpoint(
+                _meters,
+                predicate: static _ => true,
+                path: null,
+                configureBranchedPipeline: null,
+                optionsName: null
+            )
+            .Build();
     }
 }

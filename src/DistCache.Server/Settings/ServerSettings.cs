@@ -30,6 +30,13 @@ internal sealed class ServerSettings
     /// <summary>Settings without effect. Only Strict refuses them, because an application may share the file or the environment.</summary>
     public IReadOnlyList<(string[] Names, string Reason)> Ignored => _ignored;
 
+    /// <summary>Strict is on, but there is neither a secret nor a certificate.</summary>
+    public bool LacksSecretForStrict =>
+        bool.TryParse(this[Keys.Strict], out var isStrict)
+        && isStrict
+        && (this[Keys.SharedSecret] ?? this[Keys.Secret]) is null
+        && !KeysWithin(Keys.Tls).Any();
+
     public string? this[string key] => _values.GetValueOrDefault(key);
 
     /// <exception cref="CommandException">The file cannot be read.</exception>

@@ -57,6 +57,18 @@ internal sealed class BackupCommandTests : ServerTest
         Assert.That(await restored.RedisAsync("exists removed"), Is.EqualTo(["0"]));
     }
 
+    /// <summary>Two servers that have not met are never at rest, so the backup is still waiting when the signal comes.</summary>
+    [Test]
+    public async Task Backup_ThatIsInterrupted_LeavesNothingBehind()
+    {
+        var servers = await Task.WhenAll(ServeAsync("--data a"), ServeAsync("--data b"));
+        var backup = Start($"backup copy --seeds {servers[0].Peer},{servers[1].Peer}");
+        await Wait.UntilAsync(() => Directory.GetDirectories(Folder, "copy*").Length > 0);
+        backup.Terminate();
+        Assert.That((await backup.WaitForExitAsync()).Errors, Does.Contain("interrupted"));
+        Assert.That(Directory.GetDirectories(Folder, "copy*"), Is.Empty);
+    }
+
     private static async Task AssertLargeValuesAsync(ServerProcess server) =>
         Assert.That(
             await server.RedisAsync(Numbers.Select(static i => $"get large{i}")),

@@ -18,6 +18,7 @@ internal sealed class ServerBadInputTests : ServerTest
     [TestCase("may-stop 127.0.0.1:0 --wait 90", "--wait is .90.*such as 90s")]
     [TestCase("check 127.0.0.1:0 --allow all", "--allow is .all.*open-port")]
     [TestCase("check 127.0.0.1:0 --cluster shop", "An address is for a server's HTTP port, but --cluster")]
+    [TestCase("check --strict", "tool has no secret.*DistCache__Secret")]
     [TestCase("check --peer", "no seed.*--seeds")]
     [TestCase("check --seeds :::", "Cluster.Seeds")]
     [TestCase("save --set Memory:SizeLimit=1GB", "SizeLimit has no effect on this command")]

@@ -48,6 +48,13 @@ internal sealed class ServerJobTests : ServerTest
     }
 
     [Test]
+    public async Task Metrics_WhileOpenTelemetryIsOff_NameTheVariable()
+    {
+        Variables["OTEL_SDK_DISABLED"] = "true";
+        Assert.That((await (await ServeAsync()).GetAsync("metrics")).Text, Does.Contain("OTEL_SDK_DISABLED"));
+    }
+
+    [Test]
     public async Task Save_FromAWebPage_IsRefused()
     {
         var server = await ServeAsync("--data cache --node-name a");
