@@ -130,6 +130,10 @@ internal static class LayerMap
             "Sources",
             "RateLimiting",
             "Web",
+            "Partitioning.RingNode",
+            "Partitioning.SlotMap",
+            "Restart.ClusterSave",
+            "Restart.NodeSave",
         ],
 
         // The dashboard searches for keys, and shows values without the headers of the features.
