@@ -10,6 +10,8 @@ namespace DistCache.Transport;
 /// </summary>
 internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket, ownsSocket: true)
 {
+    private const byte SettingsFrame = 4;
+
     private readonly byte[] _bytes = new byte[64 << 10];
     private int _start;
     private int _end;
@@ -18,6 +20,9 @@ internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket
 
     /// <summary>The first byte that the peer has sent; null while it has sent nothing.</summary>
     public byte? FirstByte => _firstByte < 0 ? null : (byte)_firstByte;
+
+    /// <summary>True if the peer began with the frame SETTINGS of HTTP/2. A server of HTTP/1.1 may begin with GOAWAY instead.</summary>
+    public bool BeganWithSettings { get; private set; }
 
     /// <summary>The number of writes to the socket so far.</summary>
     public long Writes => Volatile.Read(ref _writes);
@@ -37,6 +42,7 @@ internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket
         var read = await base.ReadAsync(_bytes, cancellationToken).ConfigureAwait(false);
         if (_firstByte < 0 && read > 0)
         {
+            BeganWithSettings = _bytes.AsSpan(0, read) is [0, _, _, SettingsFrame, ..];
             _firstByte = _bytes[0];
         }
 

@@ -243,11 +243,11 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
 
     /// <summary>True if the peer has spoken HTTP/2, and has then gone away without an objection, as a stopping node does.</summary>
     private bool IsEndOfHttp2(Exception exception) =>
-        (_tls is not null || _socket is { FirstByte: FirstByte.Http2Server })
+        (_tls is not null || _socket is { BeganWithSettings: true })
         && (
             Find<HttpProtocolException>(exception) is { } error
                 ? error.ErrorCode is NoError or RefusedStream
-                : Find<IOException>(exception) is not null
+                : Find<IOException>(exception) is not null || Find<HttpRequestException>(exception) is not null
         );
 
     private static T? Find<T>(Exception? exception)
