@@ -27,6 +27,7 @@ internal sealed class SourceCode
 
     private static readonly string[] ReferencedAssemblies =
     [
+        "OpenTelemetry",
         "System.",
         "Microsoft.AspNetCore",
         "Microsoft.Extensions",
