@@ -22,7 +22,7 @@ jobs:
   all-tiers:
     name: All tiers (Linux)
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with:
