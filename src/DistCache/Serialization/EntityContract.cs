@@ -15,6 +15,7 @@ namespace DistCache.Serialization;
 /// </summary>
 /// <param name="plain">The same options without this contract.</param>
 [RequiresUnreferencedCode("Reads the private members of the application's types.")]
+[RequiresDynamicCode("Creates generic collections of the application's types.")]
 internal sealed class EntityContract(JsonSerializerOptions plain)
 {
     public void Extend(JsonTypeInfo type)

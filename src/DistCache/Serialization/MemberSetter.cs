@@ -13,6 +13,7 @@ namespace DistCache.Serialization;
 /// </param>
 /// <param name="Set">Stores the value (the second argument) in the object (the first argument).</param>
 [RequiresUnreferencedCode("Reads the private members of the application's types.")]
+[RequiresDynamicCode("Creates generic collections of the application's types.")]
 internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
 {
     /// <summary>The field that holds a property's value; null if none is known.</summary>

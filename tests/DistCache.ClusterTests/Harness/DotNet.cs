@@ -18,6 +18,7 @@ internal static class DotNet
         "-nodeReuse:false",
         $"-p:UseSharedCompilation={Environment.GetEnvironmentVariable("UseSharedCompilation") ?? "false"}",
         "-p:IsTrimmable=false",
+        "-p:IsAotCompatible=false",
         "-p:NuGetAudit=false",
         "-p:RunAnalyzers=false",
     ];
@@ -40,6 +41,16 @@ internal static class DotNet
     {
         string[] arguments = ["publish", project, "--output", output, "--runtime", runtime, "--self-contained", .. BuildSwitches];
         (await ChildProcess.RunAsync(Programs.DotNet, arguments, timeout: Patience)).EnsureSuccess();
+    }
+
+    /// <summary>Publishes a program with Native AOT, and returns the warnings. NuGet fetches the compiler from the user's sources.</summary>
+    public static async Task<string[]> PublishNativeAsync(string project, string output)
+    {
+        string[] switches = ["-p:PublishAot=true", "-p:UseAppHost=true", "-p:TreatWarningsAsErrors=false", "-p:TrimmerSingleWarn=false"];
+        string[] arguments = ["publish", project, "--output", output, "--use-current-runtime", .. BuildSwitches, .. switches];
+        var result = await ChildProcess.RunAsync(Programs.DotNet, arguments, timeout: TimeSpan.FromMinutes(9));
+        result.EnsureSuccess();
+        return [.. result.Output.Split('\n').Where(line => line.Contains("warning IL", StringComparison.Ordinal))];
     }
 
     private static async Task RunBuildAsync(string verb, string project, string output, string[] switches)

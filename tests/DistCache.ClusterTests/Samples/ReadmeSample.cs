@@ -53,9 +53,13 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
         : this($"""<Reference Include="DistCache" HintPath="{typeof(DistCacheOptions).Assembly.Location}" />""") { }
 
     private readonly DirectoryInfo _project = Directory.CreateTempSubdirectory("distcache-readme-");
+    private bool _isNative;
 
     /// <summary>What the instances run, in the folder that is their content root.</summary>
     public string Assembly => Path.Combine(ContentRoot, $"{AssemblyName}.dll");
+
+    /// <summary>The program and the arguments that start an instance.</summary>
+    public string[] Command => _isNative ? [Path.Combine(ContentRoot, AssemblyName)] : [Programs.DotNet, Assembly];
 
     public string ContentRoot => Path.Combine(_project.FullName, "app");
 
@@ -71,6 +75,29 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
     /// <param name="program">Replaces the sample of the README.</param>
     public async Task BuildAsync(string? program = null)
     {
+        await DotNet.BuildAsync(WriteProject(program), ContentRoot, switches);
+        SetWritable(false);
+    }
+
+    /// <summary>Publishes the sample with Native AOT, and returns the warnings.</summary>
+    public Task<string[]> PublishNativeAsync()
+    {
+        _isNative = true;
+        return DotNet.PublishNativeAsync(WriteProject(program: null), ContentRoot);
+    }
+
+    public void Dispose()
+    {
+        if (Directory.Exists(ContentRoot))
+        {
+            SetWritable(true);
+        }
+
+        _project.Delete(recursive: true);
+    }
+
+    private string WriteProject(string? program)
+    {
         var project = Path.Combine(_project.FullName, $"{AssemblyName}.csproj");
         File.WriteAllText(project, _projectText);
         File.WriteAllText(Path.Combine(_project.FullName, "Program.cs"), program ?? BlockOf("csharp", "WebApplication.CreateBuilder"));
@@ -82,18 +109,7 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
             File.WriteAllText(Path.Combine(_project.FullName, file), "<Project />");
         }
 
-        await DotNet.BuildAsync(project, ContentRoot, switches);
-        SetWritable(false);
-    }
-
-    public void Dispose()
-    {
-        if (Directory.Exists(ContentRoot))
-        {
-            SetWritable(true);
-        }
-
-        _project.Delete(recursive: true);
+        return project;
     }
 
     private void SetWritable(bool isWritable)

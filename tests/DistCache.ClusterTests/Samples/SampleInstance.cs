@@ -25,7 +25,7 @@ internal sealed class SampleInstance : IAsyncDisposable
                 ["Logging__LogLevel__Microsoft.AspNetCore"] = "Warning",
             },
         };
-        _process = ChildProcess.Start(Programs.DotNet, [sample.Assembly, .. settings], options);
+        _process = ChildProcess.Start(sample.Command[0], [.. sample.Command[1..], .. settings], options);
     }
 
     /// <summary>Where peers reach it.</summary>
