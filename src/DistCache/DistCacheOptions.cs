@@ -57,6 +57,9 @@ public sealed class DistCacheOptions
 
     internal bool HasReadinessCheck => Cluster.ReadinessCheck ?? Strict;
 
+    // The older option that had the same value as Secret, which is therefore ignored.
+    internal string? SecretCopiedTo { get; set; }
+
     // Why Cluster.Listen is null, where the log must tell the causes apart.
     internal LocalCause? LocalCause { get; set; }
 

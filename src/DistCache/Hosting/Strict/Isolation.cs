@@ -17,11 +17,15 @@ namespace DistCache.Hosting;
 /// <param name="services">The application's services.</param>
 internal sealed class Isolation(IServiceCollection registrations, IServiceProvider services) : IPostConfigureOptions<DistCacheOptions>
 {
-    /// <summary>Runs this step after all others, so that it sees the addresses that a test has set.</summary>
+    /// <summary>Runs <see cref="CopiedSecret"/> and this step last, so that they see what the application or a test has set.</summary>
     public static IOptionsFactory<DistCacheOptions> CreateFactory(IServiceCollection registrations, IServiceProvider services) =>
         new OptionsFactory<DistCacheOptions>(
             services.GetServices<IConfigureOptions<DistCacheOptions>>(),
-            services.GetServices<IPostConfigureOptions<DistCacheOptions>>().Append(new Isolation(registrations, services)),
+            [
+                .. services.GetServices<IPostConfigureOptions<DistCacheOptions>>(),
+                new CopiedSecret(),
+                new Isolation(registrations, services),
+            ],
             services.GetServices<IValidateOptions<DistCacheOptions>>()
         );
 

@@ -1,5 +1,7 @@
 using DistCache.Hosting;
 using DistCache.Protocol;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Testing;
 using Microsoft.Extensions.Options;
 
@@ -53,9 +55,33 @@ internal sealed class SecretTests
     [Test]
     public void Secret_ThatPeersKnowAsTheSharedSecret_IsRefused() =>
         Assert.That(
-            () => Settings.Read("{}", ("Secret", Secret), ("Cluster:SharedSecret", Secret)),
+            () => Settings.Read("{}", ("Strict", "true"), ("Secret", Secret), ("Cluster:SharedSecret", Secret)),
             Throws.TypeOf<OptionsValidationException>().With.Message.Contains("forge cookies")
         );
+
+    [TestCase(Secret, null, null)]
+    [TestCase(null, Secret, null)]
+    [TestCase(null, CookieSecret, Secret)]
+    public void Secret_ThatAProgramCopiesToAnOlderOption_KeepsItsOldMeaning(string? shared, string? cookies, string? accepted)
+    {
+        var log = new FakeLogCollector();
+        using var provider = new ServiceCollection()
+            .AddLogging(logging => logging.AddProvider(new FakeLoggerProvider(log)))
+            .AddDistCache(Settings.Section("{}", variables: [("Secret", Secret), ("AcceptedSecrets", PeerSecret)]))
+            .Services.PostConfigure<DistCacheOptions>(own =>
+            {
+                (own.Cluster.SharedSecret, own.DataProtection.Secret) = (shared, cookies);
+                own.DataProtection.AcceptedSecrets.Add(accepted ?? "");
+            })
+            .BuildServiceProvider();
+
+        var options = provider.GetRequiredService<IOptions<DistCacheOptions>>().Value;
+        IgnoredSettings.WarnOfOptions(options, new FakeLogger(log));
+
+        Assert.That((new PeerSecurity(options).Secret, CookieSecrets.Current(options)), Is.EqualTo((shared, cookies)));
+        Assert.That(new PeerSecurity(options).AcceptedSecrets, Is.Empty);
+        Assert.That(Settings.WarningsOf(log), Has.One.Contains("a new value").And.None.Contains(Secret));
+    }
 
     [TestCase("AcceptedSecrets", true)]
     [TestCase("RetiredSecrets", false)]
