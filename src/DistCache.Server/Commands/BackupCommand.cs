@@ -10,6 +10,9 @@ internal static class BackupCommand
 {
     private const string Remedy = "Name a new folder on a disk with enough room, where this user may write.";
 
+    /// <summary>The report serves only to list the servers, so a frozen member must not hold it up.</summary>
+    private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(1);
+
     private static readonly Argument<string?> Folder = Usage.Argument(
         "folder",
         ArgumentArity.ExactlyOne,
@@ -35,6 +38,7 @@ internal static class BackupCommand
         using var admin = PeerTarget.Connect(parsed);
         try
         {
+            var before = await admin.ReadReportAsync(ReportTimeout, cancellationToken);
             var paths = await admin.BackUpAsync(folder, cancellationToken);
             var files = paths
                 .Select(static file => new
@@ -44,12 +48,28 @@ internal static class BackupCommand
                     Bytes = new FileInfo(file.Value).Length,
                 })
                 .ToArray();
+            string[] leftOut =
+            [
+                .. from node in before.Members
+                where node.Member.Role == ClusterRole.Server && (node.Member.State == MemberState.Dead || node.Problem is not null)
+                where !paths.ContainsKey(node.Member.NodeName)
+                select node.Member.NodeName,
+            ];
+            var verdict =
+                leftOut.Length == 0
+                    ? "The backup is complete."
+                    : $"The backup lacks any entries that were only on these dead servers: {string.Join(", ", leftOut)}.";
             Answer.Print(
                 parsed,
-                new { Folder = Path.GetFullPath(folder), Files = files },
+                new
+                {
+                    Folder = Path.GetFullPath(folder),
+                    Files = files,
+                    LeftOut = leftOut,
+                },
                 [
                     .. files.Select(static file => $"{file.Path}: {Sizes.Format(file.Bytes)} from {file.Server}"),
-                    "The backup is complete. Its files are not encrypted.",
+                    $"{verdict} Its files are not encrypted.",
                 ]
             );
         }

@@ -1,4 +1,5 @@
 using System.Runtime.Versioning;
+using Microsoft.Extensions.Configuration;
 
 namespace DistCache.ClusterTests;
 
@@ -67,6 +68,50 @@ internal sealed class BackupCommandTests : ServerTest
         backup.Terminate();
         Assert.That((await backup.WaitForExitAsync()).Errors, Does.Contain("interrupted"));
         Assert.That(Directory.GetDirectories(Folder, "copy*"), Is.Empty);
+    }
+
+    [Test]
+    public async Task Backup_WhileASeedRefuses_FailsAndNamesTheSeed()
+    {
+        var servers = await Task.WhenAll(ServeAsync("--data a"), ServeAsync("--data b --secret-file secret"));
+        await AssertFailsAsync($"backup copy --seeds {servers[0].Peer},{servers[1].Peer}", $"could lack.*{servers[1].Peer}");
+        Assert.That(Directory.GetDirectories(Folder, "copy*"), Is.Empty);
+    }
+
+    [Test]
+    public async Task Backup_WithoutADeadServer_NamesThatServer()
+    {
+        var first = await ServeAsync("--data a --node-name a");
+        var second = await ServeAsync($"--data b --node-name b --seeds {first.Peer}");
+        await Task.WhenAll(first.WaitForOwnersAsync(2), second.WaitForOwnersAsync(2));
+        await second.Process.KillAsync();
+        await Wait.UntilAsync(async () => (await first.GetAsync("status")).Text.Contains("\"Dead\"", StringComparison.Ordinal));
+        Assert.That(await RunAsync($"backup copy --seeds {first.Peer}"), Does.Contain("dead servers: b.").And.Not.Contain("is complete"));
+    }
+
+    [Test]
+    public async Task Backup_InCodeWithTheWholeSectionOfAStrictMember_Works()
+    {
+        var secret = Variables["DistCache__Secret"] = (await RunAsync("secret")).Trim();
+        var old = (await RunAsync("secret")).Trim();
+        var server = await ServeAsync("--strict --data a --node-name a");
+        Dictionary<string, string?> settings = new()
+        {
+            ["DistCache:Strict"] = "true",
+            ["DistCache:Secret"] = secret,
+            ["DistCache:Cluster:Name"] = Variables["DistCache__Cluster__Name"],
+            ["DistCache:Cluster:Seeds:0"] = server.Peer,
+            ["DistCache:RetiredSecrets:0"] = old,
+            ["DistCache:DataProtection:Secret"] = old,
+            ["DistCache:DataProtection:AcceptedSecrets:0"] = old,
+            ["DistCache:DataProtection:StoredKeyRing"] = "Accept",
+            ["DistCache:Redis:Listen"] = "127.0.0.1:0",
+            ["DistCache:Http:Listen"] = "127.0.0.1:0",
+        };
+        using var admin = DistCacheAdmin.Connect(
+            new ConfigurationBuilder().AddInMemoryCollection(settings).Build().GetSection("DistCache")
+        );
+        Assert.That((await admin.BackUpAsync(Path.Combine(Folder, "copy"))).Keys, Is.EqualTo(["a"]));
     }
 
     private static async Task AssertLargeValuesAsync(ServerProcess server) =>

@@ -90,6 +90,14 @@ internal sealed class ClusterBackup(AdminLink link, ReportReader reports, TimePr
     private async Task<Member[]?> ListServersAtRestAsync()
     {
         var list = await link.ListAsync(cancellationToken).ConfigureAwait(false);
+        if (list.RefusingSeeds is [var refusal, ..])
+        {
+            throw new DistCacheUnavailableException(
+                $"A seed refuses the connection, so the backup could lack its entries. {refusal} "
+                    + "To take the backup without that node, name only the other nodes as seeds."
+            );
+        }
+
         Member[] servers = [.. list.LiveServers];
         var report = await reports
             .ReadAsync(list with { Members = servers }, AdminLink.ReplyTimeout, cancellationToken)

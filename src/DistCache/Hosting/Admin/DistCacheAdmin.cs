@@ -94,6 +94,7 @@ public sealed class DistCacheAdmin : IDisposable
     /// <returns>The path of each file, by the name of its server.</returns>
     /// <exception cref="DistCacheUnavailableException">
     /// Entries are moving between servers, or a server cannot save its entries, does not answer, or runs release 0.3 or earlier.
+    /// Or a seed refuses the connection. A server that was declared dead is no error, and has no file.
     /// </exception>
     /// <exception cref="IOException">The folder exists already, or cannot be written.</exception>
     /// <exception cref="UnauthorizedAccessException">This user may not create the folder.</exception>

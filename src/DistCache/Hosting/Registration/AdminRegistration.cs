@@ -42,6 +42,7 @@ internal static class AdminRegistration
         services
             .AddOptions<DistCacheOptions>()
             .Configure(static options => (options.Cluster.Listen, options.Cluster.Advertise) = ("127.0.0.1:1", null))
+            .Configure(options => IgnoreFeatures(options, section))
             .Validate(static options => options.Cluster.Seeds.Count > 0, "Cluster.Seeds is empty; it must name the peer port of a member.");
         using var provider = services.BuildServiceProvider();
         var options = provider.GetRequiredService<IOptions<DistCacheOptions>>();
@@ -50,5 +51,16 @@ internal static class AdminRegistration
         var node = new Node(options, TimeProvider.System, TimeProvider.System, application: "");
         var (cluster, seams) = (node.Options.Cluster, node.Engine.Seams);
         return new DistCacheAdmin(new VisitorLink(cluster.Seeds, seams.Transport), cluster.Name, seams.Clock, seams.Time, node);
+    }
+
+    /// <summary>A member's section may configure features that a visitor lacks. Strict would refuse those settings as unused.</summary>
+    private static void IgnoreFeatures(DistCacheOptions options, IConfiguration section)
+    {
+        options.RetiredSecrets.Clear();
+        options.DataProtection.Secret = null;
+        options.DataProtection.AcceptedSecrets.Clear();
+        options.DataProtection.StoredKeyRing = StoredKeyRing.None;
+        options.SectionsOfPackages.Add(section.GetSection("Redis").Path);
+        options.SectionsOfPackages.Add(section.GetSection("Http").Path);
     }
 }
