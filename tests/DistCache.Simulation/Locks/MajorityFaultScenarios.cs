@@ -114,6 +114,8 @@ internal sealed class MajorityFaultScenarios : MajorityScenario
         RunJobOn(Nodes[1]);
         Assert.That(TryLock(Nodes[2]));
 
+        // Without seeds the server founds at once, so only the other client's list protects the lease.
+        Cluster.Members.Seeds.Clear();
         Nodes[1].Pause();
         Nodes[0].Crash();
         Nodes[0].Start();
@@ -174,9 +176,22 @@ internal sealed class MajorityFaultScenarios : MajorityScenario
     }
 
     [Test]
-    public void Server_ThatIsItsOnlySeed_GetsALockAtOnce()
+    public void Server_ThatIsItsOnlySeed_WaitsThirtySecondsForOthers()
     {
         Create(servers: 1);
+        Start(Nodes[0]);
+
+        Simulation.Run(25 * Second);
+        Assert.That(StatusOf(Nodes[0]).Problem, Does.Contain("is its only seed"));
+        Assert.That(Job.Terms, Is.Empty);
+        ExpectHolder(within: 10 * Second, Nodes[0]);
+    }
+
+    [Test]
+    public void Server_WithoutSeeds_GetsALockAtOnce()
+    {
+        Create(servers: 1);
+        Cluster.Members.Seeds.Clear();
         Nodes[0].Start();
 
         Assert.That(TryLock(Nodes[0]));

@@ -35,6 +35,11 @@ internal abstract class MajorityScenario
     {
         Create(servers, clients, hasRule, leaseSeconds);
         Cluster.Form();
+        if (servers == 1)
+        {
+            // A server that is its only seed waits this long for others.
+            Simulation.Run(31 * Second);
+        }
     }
 
     /// <summary>Gives the lock to one node, and then lets all other nodes wait for it.</summary>

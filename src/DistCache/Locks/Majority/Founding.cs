@@ -12,7 +12,7 @@ namespace DistCache.Locks;
 /// </summary>
 internal sealed class Founding(NodeContext context, LocalVoter localVoter, VoterCalls calls, ElectorateChange change, Random random)
 {
-    /// <summary>How long a new server waits for silent seeds and dead members, which may have an electorate.</summary>
+    /// <summary>How long a new server waits for servers that it has not met, which may have an electorate.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
     /// <summary>The lineages that this server has abandoned. It returns to such a lineage only while that lineage works.</summary>
@@ -87,12 +87,25 @@ internal sealed class Founding(NodeContext context, LocalVoter localVoter, Voter
                 + "or remove that seed.";
         }
 
+        if (age >= Patience)
+        {
+            return null;
+        }
+
         var isAnySilent =
             membership.Seeds is not { IsComplete: true }
             || !RemoteSeeds(membership).All(survey.HasAnswered)
             || context.Routing.Members.Servers.Any(static server => server.State == MemberState.Dead);
-        return isAnySilent && age < Patience
-            ? $"A seed or a member is silent, and may hold locks. This ends when all answer, or {Patience.TotalSeconds} s after the start."
+        if (isAnySilent)
+        {
+            return "A seed or a member is silent, and may hold locks. "
+                + $"This ends when all answer, or {Patience.TotalSeconds} s after the start.";
+        }
+
+        // The only seed of a running cluster is alone after its restart, until the others next dial their seeds.
+        return RemoteSeeds(membership).Any() && !calls.LiveServers.Skip(1).Any()
+            ? "This server is its only seed, so servers that hold locks may not have found it yet. This ends when another server joins, "
+                + $"or {Patience.TotalSeconds} s after the start. A server that always runs alone needs no Cluster.Seeds."
             : null;
     }
 
