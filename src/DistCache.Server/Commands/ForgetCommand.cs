@@ -14,9 +14,11 @@ internal static class ForgetCommand
     );
 
     public static Command Create() =>
-        new Command("forget", "Declares that a dead server is gone for good, so that locks resume without it.") { Name }.WithJob(RunAsync);
+        new Command("forget", "Declares that a dead server is gone for good, so that locks resume without it.") { Name }.WithPeerJob(
+            RunAsync
+        );
 
-    private static async Task<int> RunAsync(ParseResult parsed, IJobs jobs, CancellationToken cancellationToken)
+    private static async Task<int> RunAsync(ParseResult parsed, PeerJobs jobs, CancellationToken cancellationToken)
     {
         var result = await jobs.ForgetAsync(parsed.GetValue(Name)!, cancellationToken);
         Answer.Print(

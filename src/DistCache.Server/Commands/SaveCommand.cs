@@ -8,9 +8,9 @@ namespace DistCache.Server.Commands;
 internal static class SaveCommand
 {
     public static Command Create() =>
-        new Command("save", "Makes all servers save their entries, before a stop of the whole cluster.").WithJob(RunAsync);
+        new Command("save", "Makes all servers save their entries, before a stop of the whole cluster.").WithPeerJob(RunAsync);
 
-    private static async Task<int> RunAsync(ParseResult parsed, IJobs jobs, CancellationToken cancellationToken)
+    private static async Task<int> RunAsync(ParseResult parsed, PeerJobs jobs, CancellationToken cancellationToken)
     {
         var result = await jobs.SaveAsync(cancellationToken);
         Answer.Print(

@@ -23,6 +23,24 @@ internal static class Target
         return command;
     }
 
+    /// <summary>
+    /// For a job that changes the cluster. It uses only the peer ports, because Prometheus and the readers of the dashboard have the
+    /// password of the HTTP port.
+    /// </summary>
+    public static Command WithPeerJob(this Command command, Func<ParseResult, PeerJobs, CancellationToken, Task<int>> run)
+    {
+        command.Add(Answer.Json);
+        PeerTarget.AddTo(command);
+        command.SetAction(
+            async (parsed, cancellationToken) =>
+            {
+                using var jobs = new PeerJobs(PeerTarget.Connect(parsed));
+                return await run(parsed, jobs, cancellationToken);
+            }
+        );
+        return command;
+    }
+
     /// <summary>The library names its options, and does not know the flags.</summary>
     public static string[] Explain(DistCacheUnavailableException exception) =>
         exception.Message.StartsWith("No seed", StringComparison.Ordinal) ? [exception.Message, PeerTarget.Remedy] : [exception.Message];
@@ -33,7 +51,7 @@ internal static class Target
             (_, null) => HttpTarget.Open(parsed),
             (null, _) => new PeerJobs(PeerTarget.Connect(parsed)),
             var (http, peer) => throw new CommandException(
-                $"{http} is for a server's HTTP port, but {peer} is for the peer ports. Use one way. " + "Give peer ports with --seeds."
+                $"{http} is for a server's HTTP port, but {peer} is for the peer ports. Use one way. Give peer ports with --seeds."
             ),
         };
 }

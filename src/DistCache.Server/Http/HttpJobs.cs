@@ -27,47 +27,33 @@ internal sealed class HttpJobs(Uri server, string? password, X509ChainPolicy? tr
     /// <summary>Longer than the server's own waits for members that do not answer.</summary>
     private static readonly TimeSpan JobTimeout = TimeSpan.FromMinutes(1);
 
-    /// <summary>A snapshot of a large disk tier takes many minutes.</summary>
-    private static readonly TimeSpan SaveTimeout = TimeSpan.FromHours(1);
-
     private readonly HttpClient _client = CreateClient(password, trust);
 
     public async Task<ClusterStatus> ReadStatusAsync(CancellationToken cancellationToken)
     {
-        var status = await AskAsync<ClusterStatus>(HttpMethod.Get, JobRoutes.Status, StatusTimeout, cancellationToken);
+        var status = await AskAsync<ClusterStatus>(JobRoutes.Status, StatusTimeout, cancellationToken);
         return status.Members.All(static member => member is not null) ? status : throw UnknownAnswer();
     }
 
     public async Task<CheckResult> CheckAsync(CancellationToken cancellationToken)
     {
-        var result = await AskAsync<CheckResult>(HttpMethod.Get, JobRoutes.Check, JobTimeout, cancellationToken);
+        var result = await AskAsync<CheckResult>(JobRoutes.Check, JobTimeout, cancellationToken);
         return result.Findings.All(static finding => finding is not null) ? result : throw UnknownAnswer();
     }
 
     public Task<StopAnswer> MayStopAsync(string? node, CancellationToken cancellationToken) =>
-        AskAsync<StopAnswer>(HttpMethod.Get, WithNode(JobRoutes.MayStop, node), JobTimeout, cancellationToken);
-
-    public async Task<SaveResult> SaveAsync(CancellationToken cancellationToken)
-    {
-        // A frozen server would otherwise be noticed only after the time-out of the save.
-        await ReadStatusAsync(cancellationToken);
-        return await AskAsync<SaveResult>(HttpMethod.Post, JobRoutes.Save, SaveTimeout, cancellationToken);
-    }
-
-    public Task<ForgetResult> ForgetAsync(string node, CancellationToken cancellationToken) =>
-        AskAsync<ForgetResult>(HttpMethod.Post, WithNode(JobRoutes.Forget, node), JobTimeout, cancellationToken);
+        AskAsync<StopAnswer>(WithNode(JobRoutes.MayStop, node), JobTimeout, cancellationToken);
 
     public void Dispose() => _client.Dispose();
 
     private static string WithNode(string path, string? node) => node is null ? path : $"{path}?node={Uri.EscapeDataString(node)}";
 
     /// <exception cref="CommandException">No server answers, the server refuses the password, or the job has failed.</exception>
-    private async Task<T> AskAsync<T>(HttpMethod method, string path, TimeSpan timeout, CancellationToken cancellationToken)
+    private async Task<T> AskAsync<T>(string path, TimeSpan timeout, CancellationToken cancellationToken)
     {
         try
         {
-            using var request = new HttpRequestMessage(method, new Uri(server, path)) { Headers = { { JobRoutes.Header, "1" } } };
-            using var response = await _client.SendAsync(request, cancellationToken).WaitAsync(timeout, cancellationToken);
+            using var response = await _client.GetAsync(new Uri(server, path), cancellationToken).WaitAsync(timeout, cancellationToken);
             CommandException.ThrowIfAny(FindRefusal(response.StatusCode, path));
             var json = await response.Content.ReadAsByteArrayAsync(cancellationToken);
             return response.IsSuccessStatusCode ? Parse<T>(json) : throw new CommandException(Parse<JobFailure>(json).Error);

@@ -7,20 +7,12 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace DistCache.Server.Http;
 
-/// <summary>The routes behind the commands. <see cref="HttpJobs"/> is the other side.</summary>
+/// <summary>The routes behind the commands that only read. <see cref="HttpJobs"/> is the other side.</summary>
 internal sealed class JobRoutes(PeerJobs jobs, DistCacheAdmin admin, HealthCheckService health)
 {
     public const string Status = "status";
     public const string Check = "check";
     public const string MayStop = "may-stop";
-    public const string Save = "save";
-    public const string Forget = "forget";
-
-    /// <summary>
-    /// Each POST needs this header. A browser adds a remembered password to the requests of any web site, but sends that site's own headers
-    /// only after a CORS preflight, which this port never grants.
-    /// </summary>
-    public const string Header = "DistCache-Command";
 
     /// <summary>Probes run <c>distcache status</c>, so a frozen member must not hold up the answer.</summary>
     private static readonly TimeSpan FiguresTimeout = TimeSpan.FromSeconds(1);
@@ -30,8 +22,6 @@ internal sealed class JobRoutes(PeerJobs jobs, DistCacheAdmin admin, HealthCheck
         routes.MapGet(Status, Serve((_, token) => ReadStatusAsync(token)));
         routes.MapGet(Check, Serve((_, token) => jobs.CheckAsync(token)));
         routes.MapGet(MayStop, Serve(jobs.MayStopAsync));
-        routes.MapPost(Save, Serve((_, token) => jobs.SaveAsync(token)));
-        routes.MapPost(Forget, Serve((node, token) => jobs.ForgetAsync(node ?? "", token)));
     }
 
     /// <summary>The job gets the query's parameter <c>node</c>.</summary>
@@ -40,13 +30,6 @@ internal sealed class JobRoutes(PeerJobs jobs, DistCacheAdmin admin, HealthCheck
     private static async Task AnswerAsync<T>(HttpContext context, Func<string?, CancellationToken, Task<T>> job)
     {
         context.Response.Headers.CacheControl = "no-store";
-        var headers = context.Request.Headers;
-        if (HttpMethods.IsPost(context.Request.Method) && (!headers.ContainsKey(Header) || headers.Origin.Count > 0))
-        {
-            await FailAsync(StatusCodes.Status403Forbidden, $"A POST needs the header \"{Header}: 1\", and must not come from a web page.");
-            return;
-        }
-
         try
         {
             var result = await job(context.Request.Query["node"], context.RequestAborted);
@@ -54,11 +37,10 @@ internal sealed class JobRoutes(PeerJobs jobs, DistCacheAdmin admin, HealthCheck
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or CommandException)
         {
-            await FailAsync(StatusCodes.Status409Conflict, exception.Message);
+            await Results
+                .Json(new JobFailure(exception.Message), Answer.Format, statusCode: StatusCodes.Status409Conflict)
+                .ExecuteAsync(context);
         }
-
-        Task FailAsync(int code, string error) =>
-            Results.Json(new JobFailure(error), Answer.Format, statusCode: code).ExecuteAsync(context);
     }
 
     private async Task<ClusterStatus> ReadStatusAsync(CancellationToken cancellationToken)
@@ -78,5 +60,5 @@ internal sealed class JobRoutes(PeerJobs jobs, DistCacheAdmin admin, HealthCheck
     }
 }
 
-/// <summary>The body of an answer that refuses a job, or says why the job has failed.</summary>
+/// <summary>The body of an answer that says why a job has failed.</summary>
 internal sealed record JobFailure(string Error);

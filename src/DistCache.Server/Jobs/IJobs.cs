@@ -9,10 +9,6 @@ internal interface IJobs : IDisposable
 
     /// <summary>Without a name, a server answers for itself, and the peer ports answer for any one server.</summary>
     Task<StopAnswer> MayStopAsync(string? node, CancellationToken cancellationToken);
-
-    Task<SaveResult> SaveAsync(CancellationToken cancellationToken);
-
-    Task<ForgetResult> ForgetAsync(string node, CancellationToken cancellationToken);
 }
 
 /// <summary>The answer of <c>may-stop</c>. The node is null if all servers were asked.</summary>

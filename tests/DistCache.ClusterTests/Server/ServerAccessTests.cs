@@ -20,8 +20,6 @@ internal sealed class ServerAccessTests : ServerTest
         "metrics",
         "check",
         "may-stop",
-        "save",
-        "forget",
     ];
 
     [TestCase("--listen *:0", "peer port .* neither a shared secret nor mutual TLS.*--secret-file")]

@@ -7,8 +7,6 @@ namespace DistCache.ClusterTests;
 [Parallelizable]
 internal sealed class ServerJobTests : ServerTest
 {
-    private static readonly (string, string) CommandHeader = ("DistCache-Command", "1");
-
     [Test]
     public async Task LoneServer_ReportsItsFigures_AndMayStopOnceAnotherHasItsEntries()
     {
@@ -31,7 +29,7 @@ internal sealed class ServerJobTests : ServerTest
         );
 
         Assert.That(await CheckAsync($"{server.Url}"), Has.One.StartWith("unsafe few-copies a:").And.None.Contain("open-port"));
-        await AssertFailsAsync($"save {server.Url}", "a: Persistence.Folder is not set");
+        await AssertFailsAsync($"save --seeds {server.Peer}", "a: Persistence.Folder is not set");
         await AssertFailsAsync($"backup copy --seeds {server.Peer}", "a: Persistence.Folder is not set");
         Assert.That(Directory.GetDirectories(Folder), Is.Empty);
         await AssertFailsAsync($"may-stop {server.Url} --node b&\e[2J", @"name .b&\\u001B\[2J.*members are a");
@@ -55,22 +53,16 @@ internal sealed class ServerJobTests : ServerTest
     }
 
     [Test]
-    public async Task Save_FromAWebPage_IsRefused()
+    public async Task Save_WorksThroughThePeerPort_ButNotThroughTheHttpPort()
     {
         var server = await ServeAsync("--data cache --node-name a");
         foreach (var path in new[] { "save", "forget?node=b" })
         {
-            Assert.That(await server.SendAsync(HttpMethod.Post, path), Is.EqualTo(HttpStatusCode.Forbidden));
-            Assert.That(
-                await server.SendAsync(HttpMethod.Post, path, CommandHeader, ("Origin", "null")),
-                Is.EqualTo(HttpStatusCode.Forbidden)
-            );
-            Assert.That(await server.SendAsync(HttpMethod.Get, path, CommandHeader), Is.EqualTo(HttpStatusCode.MethodNotAllowed));
-            Assert.That(await server.SendAsync(HttpMethod.Options, path), Is.EqualTo(HttpStatusCode.MethodNotAllowed));
+            Assert.That(await server.SendAsync(HttpMethod.Post, path), Is.EqualTo(HttpStatusCode.NotFound));
         }
 
         await server.RedisAsync("set greeting saved-by-the-tool");
-        Assert.That((string?)(await RunForJsonAsync($"save {server.Url}"))["servers"]![0], Is.EqualTo("a"));
+        Assert.That((string?)(await RunForJsonAsync($"save --seeds {server.Peer}"))["servers"]![0], Is.EqualTo("a"));
         await server.Process.KillAsync();
         Assert.That(
             Directory.GetFiles(Path.Combine(Folder, "cache"), "*.snapshot").Select(File.ReadAllText),

@@ -41,10 +41,9 @@ internal sealed record ServerProcess(ChildProcess Process, string Peer, string R
         return (response.StatusCode, await response.Content.ReadAsStringAsync());
     }
 
-    public async Task<HttpStatusCode> SendAsync(HttpMethod method, string path, params (string Name, string Value)[] headers)
+    public async Task<HttpStatusCode> SendAsync(HttpMethod method, string path)
     {
         using var request = new HttpRequestMessage(method, new Uri(Url, path));
-        Array.ForEach(headers, header => request.Headers.Add(header.Name, header.Value));
         using var response = await Browser.SendAsync(request);
         return response.StatusCode;
     }

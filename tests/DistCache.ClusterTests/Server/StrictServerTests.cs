@@ -23,8 +23,8 @@ internal sealed class StrictServerTests : ServerTest
         await RunAsync($"may-stop {peers} --wait 5m");
         Assert.That(await CheckAsync(peers, exitCode: 0), Is.Empty);
         await AssertFailsAsync($"check --seeds {second.Peer} --secret-file peer", "No seed has answered.*--strict");
-        await AssertFailsAsync($"forget a {second.Url}", "a still answers");
-        Assert.That((bool?)(await RunForJsonAsync($"forget typo {second.Url}", exitCode: 3))["forgotten"], Is.False);
+        await AssertFailsAsync($"forget a {peers}", "a still answers");
+        Assert.That((bool?)(await RunForJsonAsync($"forget typo {peers}", exitCode: 3))["forgotten"], Is.False);
 
         await first.Process.KillAsync();
         await Wait.UntilAsync(
