@@ -21,7 +21,7 @@ internal sealed class VisitorLink(IEnumerable<string> seeds, IPeerTransport tran
         var asked = addresses.Select(seed => transport.SendAsync(seed, new ExchangeRequest([]), ReplyTimeout, cancellationToken).AsTask());
         var replies = await Task.WhenAll(asked).ConfigureAwait(false);
         var refusals = Faults(static kind => kind == FaultKind.Refused);
-        if (Merge(replies.OfType<ExchangeReply>()) is not [_, ..] members)
+        if (WithOwners(Merge(replies.OfType<ExchangeReply>())) is not [_, ..] members)
         {
             var reasons =
                 addresses.Length == 0
@@ -63,6 +63,17 @@ internal sealed class VisitorLink(IEnumerable<string> seeds, IPeerTransport tran
                 .Select(static record => new Member(record, OwnsSlots(record)))
                 .OrderBy(static member => member.Name),
         ];
+
+    /// <summary>Servers that have started together all own slots, as in <see cref="MembershipDebouncer.SettledNames"/>.</summary>
+    private static Member[] WithOwners(Member[] members) =>
+        Array.Exists(members, static member => member is { IsSettled: true, IsLive: true })
+            ? members
+            : Array.ConvertAll(members, static member =>
+                member with
+                {
+                    IsSettled = member is { Record.IsClient: false, State: MemberState.Alive or MemberState.Suspect },
+                }
+            );
 
     private static bool OwnsSlots(MemberRecord record) =>
         !record.IsClient
