@@ -1,16 +1,16 @@
 using System.Net;
 using System.Net.Sockets;
+using NUnit.Framework;
 
-namespace DistCache.ClusterTests;
+namespace DistCache.TestHarness;
 
-/// <summary>A real HAProxy in HTTP mode before one node. It puts the streams of all callers on one connection, as a sidecar does.</summary>
-internal sealed class HaProxy : IAsyncDisposable
+/// <summary>A real HAProxy on a free loopback port.</summary>
+public sealed class HaProxy : IAsyncDisposable
 {
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("distcache-haproxy-");
-    private readonly int _port = FreePorts.Take();
     private readonly ChildProcess _process;
 
-    private HaProxy(string program, string node, string rule)
+    private HaProxy(string program, string bindOptions, string[] lines)
     {
         var file = Path.Combine(_folder.FullName, "haproxy.cfg");
         File.WriteAllText(
@@ -20,29 +20,35 @@ internal sealed class HaProxy : IAsyncDisposable
               nbthread 1
               maxconn 200
             listen distcache
-              mode http
-              bind {Address} proto h2
+              bind {Address} {bindOptions}
               timeout connect 5s
               timeout client 1h
               timeout server 1h
-              option http-no-delay
-              http-reuse always
               retries 0
-              {rule}
-              server node {node} proto h2
+              {string.Join("\n  ", lines)}
 
             """
         );
         _process = ChildProcess.Start(program, ["-db", "-f", file]);
     }
 
-    public string Address => $"127.0.0.1:{_port}";
+    public int Port { get; } = FreePorts.Take();
 
+    public string Address => $"127.0.0.1:{Port}";
+
+    /// <summary>HTTP mode before one node. It puts the streams of all callers on one connection, as a sidecar does.</summary>
     /// <param name="node">The address of the node.</param>
     /// <param name="rule">A further line of the configuration.</param>
-    public static async Task<HaProxy> StartAsync(string node, string rule = "")
+    public static Task<HaProxy> StartAsync(string node, string rule = "") =>
+        LaunchAsync("proto h2", ["mode http", "option http-no-delay", "http-reuse always", rule, $"server node {node} proto h2"]);
+
+    /// <summary>TCP mode. Each connection goes to the next of these addresses.</summary>
+    public static Task<HaProxy> BalanceAsync(IEnumerable<string> nodes) =>
+        LaunchAsync("", ["mode tcp", "balance roundrobin", .. nodes.Select(static (node, i) => $"server node{i} {node}")]);
+
+    private static async Task<HaProxy> LaunchAsync(string bindOptions, string[] lines)
     {
-        var proxy = new HaProxy(Programs.Require("haproxy", "/usr/sbin"), node, rule);
+        var proxy = new HaProxy(Programs.Require("haproxy", "/usr/sbin"), bindOptions, lines);
         try
         {
             await Wait.UntilAsync(proxy.ListensAsync, "HAProxy listens");
@@ -67,7 +73,7 @@ internal sealed class HaProxy : IAsyncDisposable
         try
         {
             using var client = new TcpClient();
-            await client.ConnectAsync(IPAddress.Loopback, _port);
+            await client.ConnectAsync(IPAddress.Loopback, Port);
             return true;
         }
         catch (SocketException)
