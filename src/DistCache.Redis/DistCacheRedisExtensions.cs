@@ -56,10 +56,10 @@ public static class DistCacheRedisExtensions
     {
         // Register the node first, so that it stops last: a host stops its services in reverse order.
         services.EnsureNode();
-        services.TryAddSingleton(static provider => new ChannelHub(provider.GetRequiredService<NodeEntrance>()));
+        services.TryAddSingleton(static provider => new NodePorts(provider.GetRequiredService<NodeEntrance>()));
         return services.AddSingleton<IHostedService>(provider => new RedisPortService(
             provider.GetRequiredService<NodeEntrance>(),
-            provider.GetRequiredService<ChannelHub>(),
+            provider.GetRequiredService<NodePorts>(),
             provider.GetRequiredService<TimeProvider>(),
             read()
         ));

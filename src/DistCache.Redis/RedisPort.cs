@@ -29,7 +29,7 @@ internal sealed class RedisPort : IAsyncDisposable
 
     private RedisPort(
         NodeEntrance node,
-        ChannelHub channels,
+        NodePorts shared,
         Socket listener,
         RedisPortOptions options,
         ServerCertificate? fromFiles,
@@ -41,14 +41,15 @@ internal sealed class RedisPort : IAsyncDisposable
         _listener = listener;
         Port = ((IPEndPoint)listener.LocalEndPoint!).Port;
         Options = options;
-        Channels = channels;
+        Shared = shared;
         Store = new NodeStore(node, applicationTime);
         Map = new ClusterMap(node, TimeProvider.System);
         Passwords = new PasswordCheck(options, node.Logger);
         Log = new PortLog(node.Logger);
         Buffers = new BufferBudget(options.BufferBytes, () => _clients.Select(static client => client.Key.Socket));
-        Blocked = new BlockedClients(node);
+        Blocked = new BlockedClients(node, shared.Pops);
         Keys = new KeyScan(node);
+        _lastId = options.SingleServer ? shared.Clients.Add(this) : 0;
     }
 
     public RedisPortOptions Options { get; }
@@ -63,7 +64,9 @@ internal sealed class RedisPort : IAsyncDisposable
 
     public BufferBudget Buffers { get; }
 
-    public ChannelHub Channels { get; }
+    public NodePorts Shared { get; }
+
+    public ChannelHub Channels => Shared.Channels;
 
     public BlockedClients Blocked { get; }
 
@@ -76,7 +79,7 @@ internal sealed class RedisPort : IAsyncDisposable
     /// <exception cref="SocketException">The port cannot be opened.</exception>
     public static RedisPort Start(
         NodeEntrance node,
-        ChannelHub channels,
+        NodePorts shared,
         IPEndPoint endPoint,
         RedisPortSettings settings,
         ServerCertificate? certificate,
@@ -96,7 +99,7 @@ internal sealed class RedisPort : IAsyncDisposable
 
             // The clients' commands do not belong to the caller who starts the host.
             using var detached = Guard.DetachFromCaller();
-            var port = new RedisPort(node, channels, listener, settings.Options, certificate, applicationTime);
+            var port = new RedisPort(node, shared, listener, settings.Options, certificate, applicationTime);
             if (!settings.Options.SingleServer)
             {
                 port.Map.Start(settings.AdvertiseFor(port.Port), endPoint.Address, port.Port);
@@ -133,6 +136,7 @@ internal sealed class RedisPort : IAsyncDisposable
 
         await ended.WaitAsync(StopTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Keys.Dispose();
+        Shared.Clients.Remove(this);
     }
 
     private async Task AcceptAsync()

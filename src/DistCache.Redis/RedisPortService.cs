@@ -11,7 +11,7 @@ namespace DistCache.Redis;
 /// <summary>Opens the port when the node has joined, and closes it before the node leaves. Without settings it does nothing.</summary>
 internal sealed partial class RedisPortService(
     NodeEntrance node,
-    ChannelHub channels,
+    NodePorts shared,
     TimeProvider applicationTime,
     RedisPortSettings? settings
 ) : IHostedLifecycleService, IAsyncDisposable
@@ -43,12 +43,17 @@ internal sealed partial class RedisPortService(
         }
 
         var certificate = LoadCertificate(options);
+        if (options.SingleServer)
+        {
+            await shared.ScriptExchange.StartAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+
         var last = listen.FirstPort + listen.Count - 1;
         for (var port = listen.FirstPort; _port is null; port++)
         {
             try
             {
-                _port = RedisPort.Start(node, channels, new IPEndPoint(address, port), settings, certificate, applicationTime);
+                _port = RedisPort.Start(node, shared, new IPEndPoint(address, port), settings, certificate, applicationTime);
             }
             catch (SocketException exception)
             {

@@ -11,7 +11,9 @@ internal sealed class RedisServer(ChildProcess process, int port) : IAsyncDispos
         var port = FreePorts.Take();
         var process = ChildProcess.Start(
             Programs.Require("redis-server"),
-            ["--port", $"{port}", "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"]
+            ["--port", $"{port}", "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"],
+            // SORT compares texts by the locale.
+            new ProcessOptions { Environment = { ["LC_ALL"] = "C" } }
         );
         try
         {

@@ -266,7 +266,7 @@ internal sealed partial class SameAsRedisTests
     [Test]
     public void Templates_WithNamedExceptions_HaveEveryCommand()
     {
-        string[] besideTemplates = ["FLUSHALL", "FLUSHDB", "SCAN", "KEYS", "WATCH"];
+        string[] besideTemplates = ["FLUSHALL", "FLUSHDB", "SCAN", "KEYS", "WATCH", "SORT", "SORT_RO", "MEMORY", "OBJECT"];
         string[] aboutTheServer =
         [
             "INFO",

@@ -1,3 +1,4 @@
+using System.Text;
 using DistCache.Redis.Protocol;
 
 namespace DistCache.Redis.Commands;
@@ -29,6 +30,14 @@ internal sealed record Command(
     /// <summary>The command may wait for a key, so earlier replies are sent first, and later commands wait for it.</summary>
     public bool IsBlocking { get; init; }
 
+    /// <summary>What the first argument selects; null for a command without subcommands.</summary>
+    public Command[]? Subcommands { get; init; }
+
+    public bool HasKeys => FirstKey > 0 || KeyCountAt > 0 || Subcommands?.Any(static subcommand => subcommand.HasKeys) == true;
+
+    /// <summary>The options of the command can name a target, and patterns of keys that <see cref="KeysOf"/> cannot list.</summary>
+    public bool IsSort { get; init; }
+
     public bool IsPublish => Name is "publish" or "spublish";
 
     public bool EndsSubscriptions => Name is "unsubscribe" or "punsubscribe" or "sunsubscribe" or "reset";
@@ -52,11 +61,31 @@ internal sealed record Command(
     public static Command Writing(string name, int arity, Func<CommandCall, ValueTask<Reply>> run, int lastKey = 1) =>
         new(name, arity, run, 1, lastKey, 1, IsWrite: true);
 
-    public bool Takes(int arguments) => Arity < 0 ? arguments >= -Arity : arguments == Arity;
+    /// <summary>Whether the number of arguments is right, and the subcommand is known.</summary>
+    public bool Takes(ReadOnlySpan<ReadOnlyMemory<byte>> arguments) =>
+        Subcommands is not null && arguments.Length > 1 ? FindSubcommand(arguments)?.Takes(arguments) == true
+        : Arity < 0 ? arguments.Length >= -Arity
+        : arguments.Length == Arity;
+
+    public Command? FindSubcommand(ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
+    {
+        var name = arguments.Length > 1 ? arguments[1] : default;
+        return Subcommands?.FirstOrDefault(subcommand => Ascii.EqualsIgnoreCase(name.Span, subcommand.Name));
+    }
 
     /// <summary>The keys of a call.</summary>
     public ReadOnlySpan<ReadOnlyMemory<byte>> KeysOf(ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
     {
+        if (Subcommands is not null && FindSubcommand(arguments) is { } subcommand)
+        {
+            return subcommand.KeysOf(arguments);
+        }
+
+        if (IsSort && IsWrite && SortOptions.FindTarget(arguments) is > 0 and var target)
+        {
+            return new[] { arguments[1], arguments[target] };
+        }
+
         var last = LastKey < 0 ? arguments.Length + LastKey : Math.Min(LastKey, arguments.Length - 1);
         var range = FirstKey == 0 || last < FirstKey ? [] : arguments[FirstKey..(last + 1)];
         if (
@@ -80,7 +109,11 @@ internal sealed record Command(
             Reply.Of(Arity),
             new Reply(
                 ReplyKind.Set,
-                Items: [Reply.Text(IsWrite ? "write" : "readonly"), .. KeyCountAt > 0 ? [Reply.Text("movablekeys")] : Array.Empty<Reply>()]
+                Items:
+                [
+                    Reply.Text(IsWrite ? "write" : "readonly"),
+                    .. KeyCountAt > 0 || IsSort ? [Reply.Text("movablekeys")] : Array.Empty<Reply>(),
+                ]
             ),
             Reply.Of(FirstKey),
             Reply.Of(LastKey),

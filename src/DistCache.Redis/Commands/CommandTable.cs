@@ -13,6 +13,8 @@ internal static class CommandTable
         ClusterCommands.All,
         KeyCommands.All,
         KeyspaceCommands.All,
+        ObjectCommands.All,
+        SortCommands.All,
         StringCommands.All,
         HashCommands.All,
         ListCommands.All,

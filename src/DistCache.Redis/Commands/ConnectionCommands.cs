@@ -43,6 +43,7 @@ internal static class ConnectionCommands
             new("id", 2, static call => new(Reply.Of(call.Client.Id))),
             new("getname", 2, static call => new(call.Client.Name is { Length: > 0 } name ? Reply.Of(name) : Reply.Null)),
             new("setname", 3, SetName),
+            new("unblock", -3, UnblockAsync),
             new("setinfo", 4, AcceptLibrary),
             new("no-evict", 3, AcceptSwitch),
             new("no-touch", 3, AcceptSwitch)
@@ -107,6 +108,27 @@ internal static class ConnectionCommands
             Reply.Of("modules"),
             Reply.Empty,
         ]);
+    }
+
+    /// <summary><c>CLIENT UNBLOCK id [TIMEOUT | ERROR]</c></summary>
+    private static async ValueTask<Reply> UnblockAsync(CommandCall call)
+    {
+        if (call.Count > 4)
+        {
+            throw new RedisException($"ERR unknown subcommand or wrong number of arguments for '{call.Text(1)}'. Try CLIENT HELP.");
+        }
+
+        var withError = call.Is(3, "ERROR");
+        if (call.Count == 4 && !withError && !call.Is(3, "TIMEOUT"))
+        {
+            throw new RedisException("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+        }
+
+        var (port, id) = (call.Client.Port, call.Number(2));
+        var unblocking = port.Options.SingleServer
+            ? port.Shared.Clients.UnblockAsync(id, withError)
+            : port.Blocked.UnblockAsync(id, withError);
+        return Reply.Of(await unblocking.ConfigureAwait(false));
     }
 
     private static ValueTask<Reply> SetName(CommandCall call)

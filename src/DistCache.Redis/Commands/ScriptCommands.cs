@@ -14,7 +14,13 @@ internal static class ScriptCommands
         new("evalsha", -3, static call => EvaluateAsync(call, isHash: true), IsWrite: true) { KeyCountAt = 2 },
         new("eval_ro", -3, static call => EvaluateAsync(call, isHash: false)) { KeyCountAt = 2 },
         new("evalsha_ro", -3, static call => EvaluateAsync(call, isHash: true)) { KeyCountAt = 2 },
-        new("script", -2, ManageAsync),
+        Subcommands.Of(
+            "script",
+            new("load", 3, static async call => Reply.Of((await StoreAsync(call, call[2], isLoaded: true).ConfigureAwait(false)).Hash)),
+            new("exists", -3, ExistAsync),
+            new("flush", -2, FlushAsync),
+            new("kill", 2, KillAsync)
+        ),
     ];
 
     private static async ValueTask<Reply> EvaluateAsync(CommandCall call, bool isHash)
@@ -25,10 +31,8 @@ internal static class ScriptCommands
             throw new RedisException($"ERR Number of keys can't be {(keys < 0 ? "negative" : "greater than number of args")}");
         }
 
-        var scripts = NodeScripts.Of(call.Client.Port);
-        var script = isHash
-            ? scripts.Find(call.Text(1)) ?? throw new RedisException("NOSCRIPT No matching script. Please use EVAL.")
-            : await scripts.LoadAsync(call[1]).ConfigureAwait(false);
+        var scripts = call.Client.Port.Shared.Scripts;
+        var script = await (isHash ? FindAsync(call, call.Text(1)) : StoreAsync(call, call[1], isLoaded: false)).ConfigureAwait(false);
         if (script.SetsSession && ReadSession(call) is { } session)
         {
             await call
@@ -50,27 +54,63 @@ internal static class ScriptCommands
             )
             : null;
 
-    private static async ValueTask<Reply> ManageAsync(CommandCall call)
+    /// <summary>Null in the default mode, in which each node has its own scripts, as in Redis Cluster.</summary>
+    private static ScriptExchange? OthersOf(CommandCall call) =>
+        call.Client.Port.Options.SingleServer ? call.Client.Port.Shared.ScriptExchange : null;
+
+    private static async ValueTask<Script> FindAsync(CommandCall call, string hash)
     {
-        var scripts = NodeScripts.Of(call.Client.Port);
-        var name = call.Text(1).ToLowerInvariant();
-        switch (name)
+        var shared = call.Client.Port.Shared;
+        if (OthersOf(call) is { } others && !shared.StoredScripts.Has(hash, mustBeLoaded: false))
         {
-            case "load" when call.Count == 3:
-                return Reply.Of((await scripts.LoadAsync(call[2]).ConfigureAwait(false)).Hash);
-            case "exists" when call.Count > 2:
-                return Reply.Array([.. Enumerable.Range(2, call.Count - 2).Select(i => Reply.Of(scripts.Find(call.Text(i)) is not null))]);
-            case "flush" when call.Count == 2 || (call.Count == 3 && (call.Is(2, "SYNC") || call.Is(2, "ASYNC"))):
-                scripts.Clear();
-                return Reply.Ok;
-            case "flush":
-                throw new RedisException("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
-            case "kill" when call.Count == 2:
-                return scripts.TryKill() ? Reply.Ok : throw new RedisException("NOTBUSY No scripts in execution right now.");
-            case "load" or "exists" or "kill":
-                throw RedisException.WrongCount($"script|{name}");
-            default:
-                throw new RedisException("ERR unknown subcommand of SCRIPT: use LOAD, EXISTS, FLUSH or KILL");
+            await others.FetchAsync(hash).ConfigureAwait(false);
         }
+
+        var stored = shared.StoredScripts.Find(hash) ?? throw new RedisException("NOSCRIPT No matching script. Please use EVAL.");
+        return shared.Scripts.Find(hash) ?? await shared.Scripts.LoadAsync(stored.Source).ConfigureAwait(false);
+    }
+
+    private static async ValueTask<Script> StoreAsync(CommandCall call, ReadOnlyMemory<byte> source, bool isLoaded)
+    {
+        var shared = call.Client.Port.Shared;
+        var script = await shared.Scripts.LoadAsync(source).ConfigureAwait(false);
+
+        // A repeated SCRIPT LOAD is passed on too, because this node may have missed a flush.
+        if (isLoaded || shared.StoredScripts.Find(script.Hash) is null)
+        {
+            var stored = new StoredScript(script.Hash, source.ToArray(), isLoaded, shared.StoredScripts.NextClock());
+            shared.StoredScripts.Add(stored);
+            await (OthersOf(call)?.ShareAsync(stored) ?? Task.CompletedTask).ConfigureAwait(false);
+        }
+
+        return script;
+    }
+
+    private static async ValueTask<Reply> ExistAsync(CommandCall call)
+    {
+        string[] hashes = [.. Enumerable.Range(2, call.Count - 2).Select(call.Text)];
+        await (OthersOf(call)?.FetchAsync(hashes) ?? Task.CompletedTask).ConfigureAwait(false);
+        return Reply.Array([.. hashes.Select(hash => Reply.Of(call.Client.Port.Shared.StoredScripts.Find(hash) is not null))]);
+    }
+
+    private static async ValueTask<Reply> FlushAsync(CommandCall call)
+    {
+        if (call.Count > 3 || (call.Count == 3 && !call.Is(2, "SYNC") && !call.Is(2, "ASYNC")))
+        {
+            throw new RedisException("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+        }
+
+        var stored = call.Client.Port.Shared.StoredScripts;
+        var now = stored.NextClock();
+        stored.Flush(now);
+        await (OthersOf(call)?.FlushAsync(now) ?? Task.CompletedTask).ConfigureAwait(false);
+        return Reply.Ok;
+    }
+
+    private static async ValueTask<Reply> KillAsync(CommandCall call)
+    {
+        var hasKilled = call.Client.Port.Shared.Scripts.TryKill();
+        hasKilled |= OthersOf(call) is { } others && await others.TryKillAsync().ConfigureAwait(false);
+        return hasKilled ? Reply.Ok : throw new RedisException("NOTBUSY No scripts in execution right now.");
     }
 }

@@ -27,7 +27,11 @@ internal static class ServerCommands
         ),
         new("info", -1, InfoAsync),
         new("time", 1, ReadTime),
-        new("command", -1, static call => call.Count == 1 ? Describe(call) : AboutCommands.Run(call)),
+        AboutCommands with
+        {
+            Arity = -1,
+            Run = static call => call.Count == 1 ? Describe(call) : AboutCommands.Run(call),
+        },
     ];
 
     public static string ModeOf(CommandCall call) => call.Client.Port.Options.SingleServer ? "standalone" : "cluster";
@@ -79,10 +83,12 @@ internal static class ServerCommands
         bool Names(string word) => Enumerable.Range(1, call.Count - 1).Any(i => call.Is(i, word));
         var wantsAll = call.Count == 1 || Names("default") || Names("all") || Names("everything");
         var (port, view, node) = (call.Client.Port, call.Node.Topology.Current, call.Node.Topology.ReadStatistics());
+        var counting = port.Options.SingleServer && (wantsAll || Names("clients")) ? port.Shared.Clients.CountAsync() : null;
         var keys =
             wantsAll || Names("keyspace")
                 ? await port.Keys.EstimateAsync(view, KeyspaceCommands.CountedOwners(call, view)).ConfigureAwait(false)
                 : 0;
+        var (connected, blocked) = counting is null ? (port.Connections, port.Blocked.Count) : await counting.ConfigureAwait(false);
         (string Name, string[] Lines)[] sections =
         [
             (
@@ -94,7 +100,7 @@ internal static class ServerCommands
                     $"run_id:{port.Map.IdOf(view.Self)}",
                 ]
             ),
-            ("Clients", [$"connected_clients:{port.Connections}", $"blocked_clients:{port.Blocked.Count}"]),
+            ("Clients", [$"connected_clients:{connected}", $"blocked_clients:{blocked}"]),
             (
                 "Memory",
                 [
@@ -141,8 +147,10 @@ internal static class ServerCommands
         CommandTable.Find(call[2].Span) switch
         {
             null => throw new RedisException("ERR Invalid command specified"),
-            { FirstKey: 0, KeyCountAt: 0 } => throw new RedisException("ERR The command has no key arguments"),
-            var command when command.Takes(call.Count - 2) => new(Reply.Array(command.KeysOf(call.From(2)).ToArray())),
+            var command when !(command.FindSubcommand(call.From(2)) ?? command).HasKeys => throw new RedisException(
+                "ERR The command has no key arguments"
+            ),
+            var command when command.Takes(call.From(2)) => new(Reply.Array(command.KeysOf(call.From(2)).ToArray())),
             _ => throw new RedisException("ERR Invalid number of arguments specified for command"),
         };
 }

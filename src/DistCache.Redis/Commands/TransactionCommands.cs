@@ -33,6 +33,15 @@ internal sealed class Transaction
     public ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion> Watched { get; } =
         new(concurrencyLevel: 1, capacity: 0, BytesComparer.Instance);
 
+    /// <summary>Null if the transaction may write any slot, with a script or a flush.</summary>
+    public HashSet<int>? FindWrittenSlots()
+    {
+        var writes = Commands.FindAll(static queued => queued.Command.IsWrite);
+        return writes.Exists(static write => write.Command.IsScript || !write.Command.HasKeys)
+            ? null
+            : PopGate.SlotsOf(writes.SelectMany(static write => write.Command.KeysOf(write.Arguments).ToArray()));
+    }
+
     public Reply Queue(Command command, ReadOnlyMemory<byte>[] arguments, ClientSocket socket)
     {
         _bytes += arguments.Sum(static argument => (long)argument.Length + ArgumentBytes);
@@ -78,6 +87,14 @@ internal static class TransactionCommands
         new("exec", 1, RunAsync),
     ];
 
+    /// <summary>A refused <c>EXEC</c> ends the transaction and its watches, whatever the reason is.</summary>
+    public static Reply Abort(RedisClient client, string error)
+    {
+        client.EndTransaction();
+        var reason = error.StartsWith("ERR ", StringComparison.Ordinal) ? error["ERR ".Length..] : error;
+        return Reply.Error($"EXECABORT Transaction discarded because of: {reason}");
+    }
+
     private static Reply Open(Transaction transaction)
     {
         (transaction.IsOpen, transaction.HasError) = (true, false);
@@ -110,6 +127,8 @@ internal static class TransactionCommands
             throw new RedisException("EXECABORT Transaction discarded because of previous errors.");
         }
 
+        using var turn = call.Client.Port.Shared.Pops.Local.EnterTransaction(transaction.FindWrittenSlots());
+        await turn.Admitted.ConfigureAwait(false);
         foreach (var (key, version) in transaction.Watched)
         {
             if (await call.Client.Port.Store.ReadVersionAsync(key).ConfigureAwait(false) != version)

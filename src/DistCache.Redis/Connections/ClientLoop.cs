@@ -185,9 +185,13 @@ internal sealed class ClientLoop(RedisClient client, ClientSocket socket, RedisP
         }
 
         // A command without keys may affect how later commands run. Published messages keep their order without waiting for each other.
-        // A script may use keys that it has not declared.
+        // A script or a sort may use keys that it has not declared.
         var runsAlone =
-            command!.IsBlocking || command.IsScript || command.IsExclusive || (!command.IsPublish && command.KeysOf(arguments).IsEmpty);
+            command!.IsBlocking
+            || command.IsScript
+            || command.IsSort
+            || command.IsExclusive
+            || (!command.IsPublish && command.KeysOf(arguments).IsEmpty);
         if (runsAlone || command.IsPublish != _isPublishing || Conflicts(command, arguments))
         {
             await CollectAsync().ConfigureAwait(false);

@@ -141,14 +141,15 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
     {
         if (
             command is null
-            || !command.Takes(arguments.Length)
+            || !command.Takes(arguments)
             || (!IsAuthenticated && !command.IsAllowedBeforeAuth)
             || (IsOnlySubscriber && !command.IsAllowedForSubscriber)
         )
         {
             Transaction.HasError = true;
             Metrics.RedisCommandEnded(command?.Name ?? "unknown", hasFailed: true, duration: null);
-            return Refuse(command, arguments);
+            var error = Refuse(command, arguments);
+            return command?.Name == "exec" ? TransactionCommands.Abort(this, error) : Reply.Error(error);
         }
 
         return Transaction.IsOpen && !command.IsTransaction ? Transaction.Queue(command, arguments, socket) : null;
@@ -183,20 +184,21 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
         return Reply.Error($"ERR the command failed with {exception.GetType().Name} and may have taken effect: see the node's log");
     }
 
-    private Reply Refuse(Command? command, ReadOnlyMemory<byte>[] arguments)
+    private string Refuse(Command? command, ReadOnlyMemory<byte>[] arguments)
     {
         const int Shown = 128;
         static string Show(ReadOnlyMemory<byte> text) =>
             Encoding.Latin1.GetString(text.Span[..Math.Min(text.Length, Shown)]).Split('\0')[0];
-        return Reply.Error(
-            command is null
+        var subcommand = command?.FindSubcommand(arguments);
+        var name = subcommand is null ? command?.Name : $"{command!.Name}|{subcommand.Name}";
+        return command is null
                 ? $"ERR unknown command '{Show(arguments[0])}', with args beginning with: "
                     + $"{string.Concat(arguments.Skip(1).Take(Shown / 8).Select(static argument => $"'{Show(argument)}' "))}"
-            : !command.Takes(arguments.Length) ? RedisException.WrongCount(command.Name).Message
+            : command.Subcommands is not null && arguments.Length > 1 && subcommand is null
+                ? $"ERR unknown subcommand '{Show(arguments[1])}'. Try {command.Name.ToUpperInvariant()} HELP."
+            : !command.Takes(arguments) ? RedisException.WrongCount(name!).Message
             : !IsAuthenticated ? "NOAUTH Authentication required."
-            : $"ERR Can't execute '{command.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET "
-                + "are allowed in this context"
-        );
+            : $"ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET " + "are allowed in this context";
     }
 
     /// <summary>Runs a command; its failures become replies.</summary>

@@ -124,8 +124,7 @@ internal sealed class ChannelHub : IDisposable
     )
     {
         var (own, question) = (Look(lookup, kind, names), Pack([ToField((long)kind), .. names]));
-        var asked = _node.Topology.Current.Others.Select(member => AskAsync(_node, member, channel, question));
-        return [own, .. (await Task.WhenAll(asked).ConfigureAwait(false)).OfType<List<ReadOnlyMemory<byte>>>()];
+        return [own, .. await AskOthersAsync(_node, channel, question).ConfigureAwait(false)];
     }
 
     private IDisposable Answer(string channel, Lookup lookup) => _node.Cluster.Listen(channel, (_, question) =>

@@ -21,6 +21,13 @@ internal static class PortQuestions
             ? Unpack(answer)
             : null;
 
+    /// <summary>Asks all other members at once, and returns the answers that have come.</summary>
+    public static async Task<List<ReadOnlyMemory<byte>>[]> AskOthersAsync(NodeEntrance node, string channel, byte[] question)
+    {
+        var asked = node.Topology.Current.Others.Select(member => AskAsync(node, member, channel, question));
+        return [.. (await Task.WhenAll(asked).ConfigureAwait(false)).OfType<List<ReadOnlyMemory<byte>>>()];
+    }
+
     /// <exception cref="ArgumentException">The fields do not fit into a message.</exception>
     public static byte[] Pack(params ReadOnlyMemory<byte>[] fields)
     {
@@ -54,6 +61,10 @@ internal static class PortQuestions
         BinaryPrimitives.WriteInt64LittleEndian(field, number);
         return field;
     }
+
+    public static ReadOnlyMemory<byte> ToField(bool isTrue) => ToField(isTrue ? 1 : 0);
+
+    public static bool IsTrue(ReadOnlyMemory<byte> field) => ToNumber(field) == 1;
 
     public static long ToNumber(ReadOnlyMemory<byte> field) => BinaryPrimitives.ReadInt64LittleEndian(field.Span);
 }

@@ -36,7 +36,7 @@ internal sealed class ScriptCalls(CommandCall caller, StagingStore store, Script
         return CommandTable.Find(arguments[0].Span) switch
         {
             null => Reply.Error("ERR Unknown Redis command called from script"),
-            var command when !command.Takes(arguments.Length) => Reply.Error("ERR Wrong number of args calling Redis command from script"),
+            var command when !command.Takes(arguments) => Reply.Error("ERR Wrong number of args calling Redis command from script"),
             var command when !IsAllowed(command) => Reply.Error("ERR This Redis command is not allowed from script"),
             { IsWrite: true } or { IsPublish: true } when isReadOnly => Reply.Error(
                 "ERR Write commands are not allowed from read-only scripts."
@@ -49,10 +49,7 @@ internal sealed class ScriptCalls(CommandCall caller, StagingStore store, Script
     /// <summary>A script may run twice, so it may only call commands that have no effect outside the store.</summary>
     private static bool IsAllowed(Command command) =>
         command.Name is "time" or "ping" or "echo" or "select" or "publish" or "pubsub" or "keys" or "scan" or "dbsize"
-        || (
-            (command.FirstKey > 0 || command.KeyCountAt > 0)
-            && command is { IsTransaction: false, IsExclusive: false, IsBlocking: false, IsScript: false }
-        );
+        || (command.HasKeys && command is { IsTransaction: false, IsExclusive: false, IsBlocking: false, IsScript: false });
 
     private Reply Postpone(Command command, ReadOnlyMemory<byte>[] arguments)
     {

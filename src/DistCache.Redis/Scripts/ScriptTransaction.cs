@@ -87,6 +87,7 @@ internal sealed class ScriptTransaction(Script script, CommandCall call, NodeScr
             }
 
             _attempt = null;
+            using var beforePops = store.Keys.Count > 1 ? scripts.Pops.EnterCommit(store.Keys) : null;
             _isCommitted = await store.TryCommitAsync().ConfigureAwait(false);
             if (_isCommitted)
             {

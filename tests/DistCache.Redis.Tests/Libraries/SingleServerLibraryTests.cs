@@ -59,7 +59,17 @@ internal sealed class SingleServerLibraryTests() : LibraryFixture(isSingleServer
     }
 
     [Test]
-    public async Task RedisPy_OnSeveralNodes_Works()
+    public Task RedisPy_OnSeveralNodes_Works() => RunPythonAsync("use_redis_py.py", Ports);
+
+    [Test]
+    public async Task RedisPyLock_FromSixteenThreadsThroughHaProxy_HasOneHolder()
+    {
+        await using var proxy = await HaProxy.BalanceAsync(Ports.Select(static port => $"127.0.0.1:{port}"));
+
+        await RunPythonAsync("lock_redis_py.py", $"{proxy.Port}");
+    }
+
+    private static async Task RunPythonAsync(string file, params string[] arguments)
     {
         // Only the system's own Python sees the modules of the system's packages.
         var python = File.Exists("/usr/bin/python3") ? "/usr/bin/python3" : Programs.Find("python3");
@@ -68,7 +78,7 @@ internal sealed class SingleServerLibraryTests() : LibraryFixture(isSingleServer
             throw Programs.Missing("python3-redis", "Install the system's package of that name.");
         }
 
-        var script = Path.Combine(AppContext.BaseDirectory, "Libraries/use_redis_py.py");
-        (await ChildProcess.RunAsync(python, [script, .. Ports])).EnsureSuccess();
+        var script = Path.Combine(AppContext.BaseDirectory, "Libraries", file);
+        (await ChildProcess.RunAsync(python, [script, .. arguments])).EnsureSuccess();
     }
 }

@@ -13,7 +13,7 @@ with first.lock("py:lock", timeout=600) as lock:
     assert third.ttl("py:lock") > 600
 assert not second.exists("py:lock")
 
-# Each node answers NOSCRIPT once, and redis-py then loads the script.
+# The first node answers NOSCRIPT, and redis-py then loads the script for all nodes.
 add = first.register_script("return redis.call('incrby', KEYS[1], ARGV[1])")
 assert [add(["py:count"], [2], client) for client in (first, second, third)] == [2, 4, 6]
 

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
 using System.Text;
 using DistCache.Caches;
@@ -23,9 +24,10 @@ internal sealed record BlockingPop(
 /// <summary>
 /// The clients of one port that wait for an item, in one line for each key and type. When any node reports a write to a key, one round pops
 /// for the clients in its line, in order, and stops at the first pop that finds nothing. So a push costs the same however many clients
-/// wait. When reports may have been lost, every line gets a round.
+/// wait. When reports may have been lost, every line gets a round. As from Redis 7.2 on, a client gets the item of its first key that has
+/// one, whichever key has woken it.
 /// </summary>
-internal sealed class BlockedClients(NodeEntrance node) : IDisposable
+internal sealed class BlockedClients(NodeEntrance node, ClusterPopGate gate) : IDisposable
 {
     /// <summary>
     /// The watch outlasts the last blocked client by up to this time. A worker soon blocks again, and a new watch is slow to notice the
@@ -37,16 +39,17 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
 
     private static readonly Reply Stopping = Reply.Error("UNBLOCKED this node is stopping: connect to another node");
+    private static readonly Reply Unblocked = Reply.Error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 
     private readonly Lock _lock = new();
 
     /// <summary>By the key as a watch reports it. Binary keys can have the same text.</summary>
     private readonly Dictionary<string, List<Line>> _lines = [];
     private readonly CancellationTokenSource _stopping = new();
+    private readonly ConcurrentDictionary<long, Waiter> _byClient = new();
     private bool _isWatching;
-    private int _count;
 
-    public int Count => Volatile.Read(ref _count);
+    public int Count => _byClient.Count;
 
     public async ValueTask<Reply> PopAsync(BlockingPop pop, TimeSpan timeout)
     {
@@ -70,10 +73,7 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
         }
         finally
         {
-            // A pop that is under way decides the reply. Otherwise its item would be lost.
-            await waiter.Turn.WaitAsync().ConfigureAwait(false);
-            Leave(waiter, reply: null);
-            waiter.Turn.Release();
+            await TryLeaveAsync(waiter, reply: null).ConfigureAwait(false);
         }
 
         if (await waiter.Served.Task.ConfigureAwait(false) is { } served)
@@ -86,13 +86,18 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
         return _stopping.IsCancellationRequested ? Stopping : Reply.NullArray;
     }
 
+    /// <summary>Ends the wait of a client, with an error or like a time-out. False if the client is not blocked.</summary>
+    public async Task<bool> UnblockAsync(long id, bool withError) =>
+        _byClient.TryGetValue(id, out var waiter)
+        && await TryLeaveAsync(waiter, withError ? Unblocked : Reply.NullArray).ConfigureAwait(false);
+
     public void Dispose() => _stopping.Cancel();
 
     private void Enter(Waiter waiter)
     {
         lock (_lock)
         {
-            _count++;
+            _byClient[waiter.Pop.Call.Client.Id] = waiter;
             if (!_isWatching)
             {
                 _isWatching = true;
@@ -117,6 +122,22 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
         }
     }
 
+    /// <summary>A pop that is under way decides the reply, because its item would be lost otherwise. The result is then false.</summary>
+    private async Task<bool> TryLeaveAsync(Waiter waiter, Reply? reply)
+    {
+        await waiter.Turn.WaitAsync().ConfigureAwait(false);
+        try
+        {
+            var isWaiting = !waiter.Served.Task.IsCompleted;
+            Leave(waiter, reply);
+            return isWaiting;
+        }
+        finally
+        {
+            waiter.Turn.Release();
+        }
+    }
+
     private void Leave(Waiter waiter, Reply? reply)
     {
         lock (_lock)
@@ -126,7 +147,7 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
                 return;
             }
 
-            _count--;
+            _byClient.TryRemove(waiter.Pop.Call.Client.Id, out _);
             foreach (var (line, place) in waiter.Places)
             {
                 line.Waiters.Remove(place);
@@ -147,7 +168,7 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
             await Task.Delay(Linger, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             lock (_lock)
             {
-                goesOn = _isWatching = _count > 0 && !_stopping.IsCancellationRequested;
+                goesOn = _isWatching = !_byClient.IsEmpty && !_stopping.IsCancellationRequested;
             }
         }
     }
@@ -191,21 +212,25 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
             line.IsRoundQueued = false;
         }
 
-        for (var goesOn = true; goesOn && FirstIn(line) is { } waiter; )
+        for (var next = FirstIn(line); next is { } waiter; )
         {
-            await waiter.Turn.WaitAsync().ConfigureAwait(false);
+            Waiter? earlier = null;
             try
             {
-                goesOn = waiter.Served.Task.IsCompleted || await TryServeAsync(line, waiter).ConfigureAwait(false);
+                if (!await HasEntryAsync(line).ConfigureAwait(false))
+                {
+                    return;
+                }
+
+                earlier = await gate.RunAsync(waiter.Pop.Keys, () => ServeAsync(waiter)).ConfigureAwait(false);
             }
             catch (Exception exception)
             {
-                Leave(waiter, waiter.Pop.Call.Client.Report(waiter.Pop.Call.Command, exception));
+                await TryLeaveAsync(waiter, waiter.Pop.Call.Client.Report(waiter.Pop.Call.Command, exception)).ConfigureAwait(false);
             }
-            finally
-            {
-                waiter.Turn.Release();
-            }
+
+            // A client that is still the first in the line has found nothing.
+            next = earlier ?? (FirstIn(line) is var first && first != waiter ? first : null);
         }
     }
 
@@ -217,42 +242,77 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
         }
     }
 
-    /// <summary>Returns whether the client has left the line.</summary>
-    private async Task<bool> TryServeAsync(Line line, Waiter waiter)
+    /// <summary>Pops from the client's first key that has an item. If an earlier client waits for that item, returns that client.</summary>
+    private async Task<Waiter?> ServeAsync(Waiter waiter)
     {
-        // Look before popping. During a failover a pop would fail, or would confirm its miss by a change that wakes the line again.
-        var read = await node.Entries.ReadAsync(line.Key, default, CancellationToken.None).ConfigureAwait(false);
-        if (!read.IsHit)
+        await waiter.Turn.WaitAsync().ConfigureAwait(false);
+        try
         {
-            if (read.Verdict == ReadVerdict.Unknown && line.RetryPause.IsCompleted)
+            foreach (var (line, _) in waiter.Places)
             {
-                line.RetryPause = Task.Delay(RetryDelay);
-                WakeAfterAsync(line, line.RetryPause).Forget();
+                if (waiter.Served.Task.IsCompleted || !await HasEntryAsync(line).ConfigureAwait(false))
+                {
+                    continue;
+                }
+
+                var first = FirstIn(line);
+                if (first == waiter)
+                {
+                    await TryPopAsync(line, waiter).ConfigureAwait(false);
+                }
+                else if (await HasTypeAsync(line, waiter).ConfigureAwait(false))
+                {
+                    return first;
+                }
             }
 
-            return false;
+            return null;
+        }
+        finally
+        {
+            waiter.Turn.Release();
+        }
+    }
+
+    /// <summary>Looks before a pop, which in a failover would fail, or confirm its miss by a change that wakes the line again.</summary>
+    private async Task<bool> HasEntryAsync(Line line)
+    {
+        var read = await node.Entries.ReadAsync(line.Key, default, CancellationToken.None).ConfigureAwait(false);
+        if (read.Verdict == ReadVerdict.Unknown && line.RetryPause.IsCompleted)
+        {
+            line.RetryPause = Task.Delay(RetryDelay);
+            WakeAfterAsync(line, line.RetryPause).Forget();
         }
 
+        return read.IsHit;
+    }
+
+    private async Task TryPopAsync(Line line, Waiter waiter)
+    {
         if (waiter.Pop.Call.Client.Loop.IsGone)
         {
             Leave(waiter, reply: null);
-            return true;
+            return;
         }
 
         var reply = await waiter.Pop.TryAsync(line.Key).ConfigureAwait(false);
         if (reply is { Kind: ReplyKind.Error } error && error.Bytes.Span.StartsWith("WRONGTYPE"u8))
         {
             // As in Redis, the client waits on if its key gets another type. Only the target of a move makes that an error.
-            var type = await BlockingCommands.RunOtherAsync(waiter.Pop.Call, "type", line.Key).ConfigureAwait(false);
-            reply = Ascii.Equals(type.Bytes.Span, line.Type) ? await waiter.Pop.TryAsync(line.Key).ConfigureAwait(false) : null;
+            var hasType = await HasTypeAsync(line, waiter).ConfigureAwait(false);
+            reply = hasType ? await waiter.Pop.TryAsync(line.Key).ConfigureAwait(false) : null;
         }
 
         if (reply is not null)
         {
             Leave(waiter, reply);
         }
+    }
 
-        return reply is not null;
+    private static async Task<bool> HasTypeAsync(Line line, Waiter waiter)
+    {
+        var type = await BlockingCommands.RunOtherAsync(waiter.Pop.Call, "type", line.Key).ConfigureAwait(false);
+        return Ascii.Equals(type.Bytes.Span, line.Type);
     }
 
     private async Task WakeAfterAsync(Line line, Task pause)
