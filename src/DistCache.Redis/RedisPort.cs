@@ -20,9 +20,11 @@ internal sealed class RedisPort : IAsyncDisposable
 
     private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromMilliseconds(100);
 
-    private readonly Socket _listener;
+    private readonly Socket[] _listeners;
+    private readonly SurplusClients _surplus;
     private readonly Func<SslStreamCertificateContext?> _certificate;
     private readonly ConcurrentDictionary<RedisClient, Task> _clients = new();
+    private readonly Lock _lock = new();
     private Task _accepting = Task.CompletedTask;
     private volatile bool _isStopping;
     private long _lastId;
@@ -30,7 +32,7 @@ internal sealed class RedisPort : IAsyncDisposable
     private RedisPort(
         NodeEntrance node,
         NodePorts shared,
-        Socket listener,
+        Socket[] listeners,
         RedisPortOptions options,
         ServerCertificate? fromFiles,
         TimeProvider applicationTime
@@ -38,15 +40,17 @@ internal sealed class RedisPort : IAsyncDisposable
     {
         var given = options.Certificate is { } certificate ? SslStreamCertificateContext.Create(certificate, null) : null;
         _certificate = () => given ?? fromFiles?.Current;
-        _listener = listener;
-        Port = ((IPEndPoint)listener.LocalEndPoint!).Port;
+        _listeners = listeners;
+        Port = ((IPEndPoint)listeners[0].LocalEndPoint!).Port;
         Options = options;
         Shared = shared;
         Store = new NodeStore(node, applicationTime);
         Map = new ClusterMap(node, TimeProvider.System);
         Passwords = new PasswordCheck(options, node.Logger);
         Log = new PortLog(node.Logger);
+        _surplus = new SurplusClients(options, Log);
         Buffers = new BufferBudget(options.BufferBytes, () => _clients.Select(static client => client.Key.Socket));
+        Commands = options.CommandMemoryLimit is { } limit ? new CommandBudget(limit) : CommandBudget.OfProcess;
         Blocked = new BlockedClients(node, shared.Pops);
         Keys = new KeyScan(node);
         _lastId = options.SingleServer ? shared.Clients.Add(this) : 0;
@@ -64,6 +68,8 @@ internal sealed class RedisPort : IAsyncDisposable
 
     public BufferBudget Buffers { get; }
 
+    public CommandBudget Commands { get; }
+
     public NodePorts Shared { get; }
 
     public ChannelHub Channels => Shared.Channels;
@@ -76,41 +82,34 @@ internal sealed class RedisPort : IAsyncDisposable
 
     public int Port { get; }
 
-    /// <exception cref="SocketException">The port cannot be opened.</exception>
+    /// <summary>Takes over the listening sockets. Cluster-aware clients get the address of the first.</summary>
     public static RedisPort Start(
         NodeEntrance node,
         NodePorts shared,
-        IPEndPoint endPoint,
+        Socket[] listeners,
         RedisPortSettings settings,
         ServerCertificate? certificate,
         TimeProvider applicationTime
     )
     {
-        var listener = new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try
         {
-            if (endPoint.Address.Equals(IPAddress.IPv6Any))
-            {
-                listener.DualMode = true;
-            }
-
-            listener.Bind(endPoint);
-            listener.Listen();
-
             // The clients' commands do not belong to the caller who starts the host.
             using var detached = Guard.DetachFromCaller();
-            var port = new RedisPort(node, shared, listener, settings.Options, certificate, applicationTime);
+            var port = new RedisPort(node, shared, listeners, settings.Options, certificate, applicationTime);
             if (!settings.Options.SingleServer)
             {
-                port.Map.Start(settings.AdvertiseFor(port.Port), endPoint.Address, port.Port);
+                port.Map.Start(settings.AdvertiseFor(port.Port), ((IPEndPoint)listeners[0].LocalEndPoint!).Address, port.Port);
             }
 
-            port._accepting = Guard.KeepRunningAsync(() => Task.Run(port.AcceptAsync));
+            port._accepting = Task.WhenAll(
+                listeners.Select(listener => Guard.KeepRunningAsync(() => Task.Run(() => port.AcceptAsync(listener))))
+            );
             return port;
         }
         catch
         {
-            listener.Dispose();
+            Array.ForEach(listeners, static listener => listener.Dispose());
             throw;
         }
     }
@@ -124,7 +123,7 @@ internal sealed class RedisPort : IAsyncDisposable
 
         await Map.DisposeAsync().ConfigureAwait(false);
         _isStopping = true;
-        _listener.Dispose();
+        Array.ForEach(_listeners, static listener => listener.Dispose());
         await _accepting.ConfigureAwait(false);
         Blocked.Dispose();
         var ended = Task.WhenAll(_clients.Values);
@@ -139,13 +138,13 @@ internal sealed class RedisPort : IAsyncDisposable
         Shared.Clients.Remove(this);
     }
 
-    private async Task AcceptAsync()
+    private async Task AcceptAsync(Socket listener)
     {
         while (!_isStopping)
         {
             try
             {
-                ServeAsync(await _listener.AcceptAsync().ConfigureAwait(false)).Forget();
+                ServeAsync(await listener.AcceptAsync().ConfigureAwait(false)).Forget();
             }
             catch (Exception exception)
                 when (_isStopping
@@ -169,12 +168,12 @@ internal sealed class RedisPort : IAsyncDisposable
         try
         {
             using var socket = new ClientSocket(accepted, Buffers, Log);
-            if (_clients.Count >= Options.MaximumConnections)
+            client = TryAdd(socket, ended.Task);
+            if (client is null)
             {
+                await _surplus.RefuseAsync(socket, _certificate()).ConfigureAwait(false);
                 return;
             }
-
-            _clients[client = new RedisClient(socket, this, ++_lastId)] = ended.Task;
 
             // Up to here the method runs in the accepting loop.
             await Task.Yield();
@@ -202,6 +201,22 @@ internal sealed class RedisPort : IAsyncDisposable
             }
 
             ended.SetResult();
+        }
+    }
+
+    /// <summary>Null if the port is full. The lock is needed because each listener has its own accepting loop.</summary>
+    private RedisClient? TryAdd(ClientSocket socket, Task ended)
+    {
+        lock (_lock)
+        {
+            if (_clients.Count >= Options.MaximumConnections)
+            {
+                return null;
+            }
+
+            var client = new RedisClient(socket, this, ++_lastId);
+            _clients[client] = ended;
+            return client;
         }
     }
 }

@@ -26,7 +26,7 @@ public sealed class RedisPortOptions
     public string? CertificatePassword { get; set; }
 
     /// <summary>
-    /// How many clients may be connected at the same time, at least 1; the default is 10,000. Further connections are closed at once.
+    /// How many clients may be connected at the same time, at least 1; the default is 10,000. Further clients get an error reply.
     /// </summary>
     public int MaximumConnections { get; set; } = 10_000;
 
@@ -42,6 +42,24 @@ public sealed class RedisPortOptions
     /// commands with keys of any slots. By default the port presents a Redis Cluster, which saves cluster-aware clients a network hop.
     /// </summary>
     public bool SingleServer { get; set; }
+
+    /// <summary>
+    /// The memory in bytes that the running commands of this port share, at least 1 MiB. A command waits for its part, and gets an error if
+    /// it does not fit. Unless set, all ports of the process share a third of the memory that the garbage collector may use.
+    /// </summary>
+    public long? CommandMemoryLimit { get; set; }
+
+    /// <summary>
+    /// Whether clients may run Lua scripts; the default is true. With false they get an error. The script with which Microsoft's
+    /// <c>RedisCache</c> stores an entry still works: the port knows its fixed text.
+    /// </summary>
+    public bool AllowScripts { get; set; } = true;
+
+    /// <summary>A command that has stood in line for memory for this long gets an error.</summary>
+    internal TimeSpan LongestWaitForMemory { get; set; } = TimeSpan.FromSeconds(30);
+
+    /// <summary>How long an unsent reply makes other commands wait; see <see cref="Redis.UnsentReplies"/>.</summary>
+    internal TimeSpan ReplyGrace { get; set; } = TimeSpan.FromSeconds(2);
 
     /// <summary>The limit of the <see cref="Redis.BufferBudget"/>.</summary>
     internal long BufferBytes { get; set; } = Redis.BufferBudget.DefaultBytes;

@@ -31,10 +31,11 @@ internal sealed partial class RedisPortService(
         }
 
         node.MarkUsed();
-        var address = IPAddress.TryParse(listen.Host, out var parsed)
-            ? parsed
-            : (await Dns.GetHostAddressesAsync(listen.Host, cancellationToken).ConfigureAwait(false))[0];
-        if (!IPAddress.IsLoopback(address) && options.Password is null)
+        var addresses = IPAddress.TryParse(listen.Host, out var parsed)
+            ? [parsed]
+            : ListeningSockets.FindLoopbacks(listen.Host)
+                ?? (await Dns.GetHostAddressesAsync(listen.Host, cancellationToken).ConfigureAwait(false))[..1];
+        if (!addresses.All(IPAddress.IsLoopback) && options.Password is null)
         {
             throw new InvalidOperationException(
                 $"The Redis port {listen} accepts connections from other machines, and no password is set. "
@@ -53,7 +54,7 @@ internal sealed partial class RedisPortService(
         {
             try
             {
-                _port = RedisPort.Start(node, shared, new IPEndPoint(address, port), settings, certificate, applicationTime);
+                _port = RedisPort.Start(node, shared, ListeningSockets.Open(addresses, port), settings, certificate, applicationTime);
             }
             catch (SocketException exception)
             {

@@ -1,5 +1,6 @@
 using System.Globalization;
 using DistCache.Diagnostics;
+using DistCache.Hosting;
 using DistCache.Protocol;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Options;
@@ -22,6 +23,8 @@ internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptio
         nameof(RedisPortOptions.CertificatePassword),
         nameof(RedisPortOptions.MaximumConnections),
         nameof(RedisPortOptions.SingleServer),
+        nameof(RedisPortOptions.CommandMemoryLimit),
+        nameof(RedisPortOptions.AllowScripts),
     ];
 
     /// <exception cref="ArgumentException">The address or an option is wrong.</exception>
@@ -106,11 +109,14 @@ internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptio
         options.CertificatePath = section[nameof(options.CertificatePath)]?.Trim();
         options.Password = section[nameof(options.Password)];
         options.CertificatePassword = section[nameof(options.CertificatePassword)] is { Length: > 0 } password ? password : null;
-        if (Read(section, nameof(options.SingleServer)) is { } mode)
+        options.SingleServer = ReadSwitch(section, nameof(options.SingleServer)) ?? options.SingleServer;
+        options.AllowScripts = ReadSwitch(section, nameof(options.AllowScripts)) ?? options.AllowScripts;
+        if (Read(section, nameof(options.CommandMemoryLimit)) is { } size)
         {
-            options.SingleServer = bool.TryParse(mode, out var isSingle)
-                ? isSingle
-                : throw new ArgumentException($"SingleServer is \"{SettingText.Quote(mode)}\"; it must be true or false.");
+            options.CommandMemoryLimit =
+                long.TryParse(size, CultureInfo.InvariantCulture, out var bytes) || Units.TryParseSize(size, out bytes)
+                    ? bytes
+                    : throw new ArgumentException($"CommandMemoryLimit is \"{SettingText.Quote(size)}\"; it must be a size such as 256MB.");
         }
 
         if (Read(section, nameof(options.MaximumConnections)) is { } text)
@@ -123,6 +129,11 @@ internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptio
                     );
         }
     }
+
+    private static bool? ReadSwitch(IConfigurationSection section, string key) =>
+        Read(section, key) is not { } text ? null
+        : bool.TryParse(text, out var isOn) ? isOn
+        : throw new ArgumentException($"{key} is \"{SettingText.Quote(text)}\"; it must be true or false.");
 
     private static string? Read(IConfigurationSection section, string key) => section[key]?.Trim() is { Length: > 0 } text ? text : null;
 
@@ -142,6 +153,8 @@ internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptio
             { SingleServer: true, Advertise: not null } =>
                 "RedisPortOptions.Advertise has no effect with RedisPortOptions.SingleServer, because clients get no addresses of nodes. "
                     + "Remove one of the two.",
+            { CommandMemoryLimit: < 1 << 20 } =>
+                $"RedisPortOptions.CommandMemoryLimit is {options.CommandMemoryLimit} bytes. Give at least 1 MiB, or remove the option.",
             { CertificatePath: "" } =>
                 "RedisPortOptions.CertificatePath is empty. Give the path of a file, or remove the option for plain text.",
             { Certificate: not null, CertificatePath: not null } =>

@@ -96,6 +96,7 @@ internal sealed class ConnectionTests
         {
             Assert.That(await first.AskAsync("PING"), Is.EqualTo("+PONG"));
             using var second = await nodes.ConnectAsync();
+            Assert.That(await second.ReadAsync(), Is.EqualTo("-ERR max number of clients reached"));
             Assert.That(await second.ReadAsync(), Is.EqualTo("end"));
         }
 

@@ -90,7 +90,7 @@ internal static class SchemaWriter
     {
         var type = OptionKeys.TypeOf(option);
         JsonObject schema =
-            OptionKeys.IsSize(option)
+            OptionKeys.IsSize(option) || option.Name == nameof(RedisPortOptions.CommandMemoryLimit)
                 ? new()
                 {
                     ["type"] = new JsonArray("integer", "string"),

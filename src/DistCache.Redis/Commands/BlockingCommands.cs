@@ -43,9 +43,10 @@ internal static class BlockingCommands
     public static ValueTask<Reply> RunOtherAsync(CommandCall call, string name, params ReadOnlyMemory<byte>[] arguments)
     {
         var word = Encoding.ASCII.GetBytes(name);
-        return RedisClient.RunAsync(
-            new CommandCall(CommandTable.Find(word)!, [word, .. arguments], call.Store, call.Client) { IsResp3 = call.IsResp3 }
-        );
+        var other = new CommandCall(CommandTable.Find(word)!, [word, .. arguments], call.Store, call.Client) { IsResp3 = call.IsResp3 };
+
+        // A blocked client must hold no memory, so each of its attempts counts by itself.
+        return call.MayBlock ? call.Client.Runner.RunAsync(other) : RedisClient.RunAsync(other);
     }
 
     private static ValueTask<Reply> PopAsync(CommandCall call, string type)

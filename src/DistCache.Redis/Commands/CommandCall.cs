@@ -34,6 +34,9 @@ internal sealed class CommandCall(Command command, ReadOnlyMemory<byte>[] argume
 
     public ReadOnlySpan<ReadOnlyMemory<byte>> From(int index) => arguments.AsSpan(index);
 
+    /// <summary>The same call with another store.</summary>
+    public CommandCall With(RedisStore other) => new(Command, arguments, other, client) { IsResp3 = IsResp3, MayBlock = MayBlock };
+
     public string Text(int index) => Encoding.UTF8.GetString(arguments[index].Span);
 
     /// <summary>Whether the argument is this word, in any case.</summary>
@@ -117,7 +120,7 @@ internal sealed class CommandCall(Command command, ReadOnlyMemory<byte>[] argume
     public ValueTask<Reply> ChangeAsync<T>(Func<T, (bool HasChanged, Reply Reply)> change, int key = 1)
         where T : RedisValue, new() => Store.UpdateAsync(this[key], held =>
         {
-            var value = Expect<T>(held.Value) ?? new T();
+            var value = Expect<T>(held.Value) ?? new T { Memory = Store.Memory };
             var (hasChanged, reply) = change(value);
             return (hasChanged ? held.With(value) : null, reply);
         });

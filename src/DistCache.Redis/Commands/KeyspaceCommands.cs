@@ -31,7 +31,13 @@ internal static class KeyspaceCommands
         var view = call.Node.Topology.Current;
         return Reply.Array(
             await call
-                .Client.Port.Keys.ListAsync(view, ListedOwners(call, view), call[1], call.Client.Port.Options.BufferBytes / 2)
+                .Client.Port.Keys.ListAsync(
+                    view,
+                    ListedOwners(call, view),
+                    call[1],
+                    call.Client.Port.Options.BufferBytes / 2,
+                    call.Store.Memory
+                )
                 .ConfigureAwait(false)
         );
     }
@@ -83,7 +89,7 @@ internal static class KeyspaceCommands
 
         var view = call.Node.Topology.Current;
         var (next, keys) = await call
-            .Client.Port.Keys.RunAsync(view, ListedOwners(call, view), cursor, new KeyFilter(count, pattern, type))
+            .Client.Port.Keys.RunAsync(view, ListedOwners(call, view), cursor, new KeyFilter(count, pattern, type), call.Store.Memory)
             .ConfigureAwait(false);
         return Reply.Array([Reply.Of(next.ToString(System.Globalization.CultureInfo.InvariantCulture)), Reply.Array(keys)]);
     }

@@ -67,12 +67,14 @@ internal static class ScriptCommands
         }
 
         var stored = shared.StoredScripts.Find(hash) ?? throw new RedisException("NOSCRIPT No matching script. Please use EVAL.");
+        CheckAllowed(call, stored.Source);
         return shared.Scripts.Find(hash) ?? await shared.Scripts.LoadAsync(stored.Source).ConfigureAwait(false);
     }
 
     private static async ValueTask<Script> StoreAsync(CommandCall call, ReadOnlyMemory<byte> source, bool isLoaded)
     {
         var shared = call.Client.Port.Shared;
+        CheckAllowed(call, source);
         var script = await shared.Scripts.LoadAsync(source).ConfigureAwait(false);
 
         // A repeated SCRIPT LOAD is passed on too, because this node may have missed a flush.
@@ -84,6 +86,15 @@ internal static class ScriptCommands
         }
 
         return script;
+    }
+
+    /// <summary>Comes before the compiler. A stored script is checked too, because another port may have loaded it.</summary>
+    private static void CheckAllowed(CommandCall call, ReadOnlyMemory<byte> source)
+    {
+        if (!call.Client.Port.Options.AllowScripts && !Script.IsSessionScript(source.Span))
+        {
+            throw new RedisException("ERR scripts are switched off on this port: use plain commands, or set RedisPortOptions.AllowScripts");
+        }
     }
 
     private static async ValueTask<Reply> ExistAsync(CommandCall call)

@@ -108,6 +108,9 @@ internal static class ServerCommands
                     $"maxmemory:{node.LimitBytes}",
                     $"maxmemory_policy:{PolicyOf(call.Node.Options.Memory.Eviction)}",
                     $"mem_clients_normal:{port.Buffers.UsedBytes}",
+                    $"mem_commands:{port.Commands.UsedBytes}",
+                    $"mem_commands_limit:{port.Commands.LimitBytes}",
+                    $"mem_commands_waiting:{port.Commands.WaitingCount}",
                 ]
             ),
             ("Persistence", ["loading:0"]),

@@ -127,6 +127,20 @@ internal static class TransactionCommands
             throw new RedisException("EXECABORT Transaction discarded because of previous errors.");
         }
 
+        // The queued commands stay in memory until the last one has run.
+        call.Client.Socket.TryHold(transaction.HeldBytes);
+        try
+        {
+            return await RunQueuedAsync(call, transaction).ConfigureAwait(false);
+        }
+        finally
+        {
+            call.Client.Socket.Release(transaction.HeldBytes);
+        }
+    }
+
+    private static async ValueTask<Reply> RunQueuedAsync(CommandCall call, Transaction transaction)
+    {
         using var turn = call.Client.Port.Shared.Pops.Local.EnterTransaction(transaction.FindWrittenSlots());
         await turn.Admitted.ConfigureAwait(false);
         foreach (var (key, version) in transaction.Watched)
@@ -137,7 +151,7 @@ internal static class TransactionCommands
             }
         }
 
-        var (store, replies) = (call.Client.Port.Store.Watching(transaction.Watched), new List<Reply>());
+        var (store, replies) = (call.Client.Port.Store.Watching(transaction.Watched), new List<Reply>(transaction.Commands.Count));
         try
         {
             foreach (var (command, arguments) in transaction.Commands)

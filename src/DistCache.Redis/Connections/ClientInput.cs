@@ -39,6 +39,7 @@ internal sealed class ClientInput(ClientSocket socket, BufferBudget budget)
     private byte[] _buffer = new byte[SmallBytes];
     private int _start;
     private int _end;
+    private bool _isGivenAway;
 
     public ReadOnlyMemory<byte> Unread => _buffer.AsMemory(_start, _end - _start);
 
@@ -46,6 +47,14 @@ internal sealed class ClientInput(ClientSocket socket, BufferBudget budget)
     public bool HasEnded => _hasEnded;
 
     public void Consume(int bytes) => _start += bytes;
+
+    /// <summary>Lets a long command that fills most of the buffer keep its bytes, which are then never overwritten.</summary>
+    public bool TryGiveAway(int commandBytes)
+    {
+        var isLong = commandBytes > Math.Max(KeptBytes, _buffer.Length / 2);
+        _isGivenAway |= isLong;
+        return isLong;
+    }
 
     /// <summary>Receives more bytes; 0 at the end. The caller passes the count to <see cref="Commit"/>.</summary>
     /// <param name="expectedBytes">How long the first command is at least.</param>
@@ -160,13 +169,14 @@ internal sealed class ClientInput(ClientSocket socket, BufferBudget budget)
             : Math.Max(SmallBytes, 2 * unread);
         var next = _buffer;
         var isWorthKeeping = size < _buffer.Length && _buffer.Length <= KeptBytes && _end > BusyBytes && budget.IsAmple;
-        if (size != _buffer.Length && !isWorthKeeping)
+        if (_isGivenAway || (size != _buffer.Length && !isWorthKeeping))
         {
             socket.Hold(size - _buffer.Length);
+            LargeGarbage.MakeRoom(size);
             next = GC.AllocateUninitializedArray<byte>(size);
         }
 
         Unread.CopyTo(next);
-        (_buffer, _start, _end) = (next, 0, unread);
+        (_buffer, _start, _end, _isGivenAway) = (next, 0, unread, false);
     }
 }

@@ -21,6 +21,11 @@ internal sealed class ClientLoop(RedisClient client, ClientSocket socket, RedisP
     /// <summary>The commands that run at once should read about this many bytes of values at most.</summary>
     private const int WindowBytes = 4 << 20;
 
+    /// <summary>A command with more arguments counts its list of arguments as a buffer, because the list can exceed the command.</summary>
+    private const int ManyArguments = 1_024;
+
+    private const int ArgumentBytes = 16;
+
     private readonly NodeStore _store = port.Store.ForClient();
     private readonly RespReader _reader = new(port.Store.MaximumValueBytes);
     private readonly ClientInput _input = new(socket, port.Buffers);
@@ -37,6 +42,7 @@ internal sealed class ClientLoop(RedisClient client, ClientSocket socket, RedisP
     private readonly SemaphoreSlim _writing = new(0);
     private Subscriptions? _subscriptions;
     private bool _isPublishing;
+    private long _argumentListBytes;
 
     /// <summary>
     /// How many commands may run at once. The size of another node's value is unknown until it arrives, so the window starts small and
@@ -148,7 +154,7 @@ internal sealed class ClientLoop(RedisClient client, ClientSocket socket, RedisP
                 await BeginAsync(arguments).ConfigureAwait(false);
             }
 
-            if (_output.IsDue || _running.Count >= _window || _store.UnsentBytes >= FlushBytes)
+            if (_output.IsDue || _running.Count >= _window || _store.UnsentBytes >= FlushBytes || client.Runner.IsFull)
             {
                 await CollectAsync().ConfigureAwait(false);
                 await WaitAsync(_subscriptions is null ? _output.FlushAsync() : SendMessagesAsync(_subscriptions)).ConfigureAwait(false);
@@ -157,6 +163,11 @@ internal sealed class ClientLoop(RedisClient client, ClientSocket socket, RedisP
 
         await CollectAsync().ConfigureAwait(false);
         await WaitAsync(_output.FlushAsync()).ConfigureAwait(false);
+        if (_argumentListBytes > 0)
+        {
+            socket.Release(_argumentListBytes);
+            _argumentListBytes = 0;
+        }
     }
 
     /// <summary>Returns the next command; no arguments if it is empty or has been answered directly; null if there is none.</summary>
@@ -169,8 +180,14 @@ internal sealed class ClientLoop(RedisClient client, ClientSocket socket, RedisP
 
         var command = _input.Unread[..length];
         _input.Consume(length);
-        return _running.Count == 0 && client.RunsAnyCommand && DirectCommands.TryRun(client, _reader, command, _output)
-            ? []
+        if (_reader.Count > ManyArguments)
+        {
+            _argumentListBytes += _reader.Count * ArgumentBytes;
+            socket.Hold(_reader.Count * ArgumentBytes);
+        }
+
+        return _running.Count == 0 && client.RunsAnyCommand && DirectCommands.TryRun(client, _reader, command, _output) ? []
+            : _input.TryGiveAway(length) ? _reader.Slice(command)
             : _reader.Copy(command.Span, client.IsAuthenticated);
     }
 
@@ -217,7 +234,26 @@ internal sealed class ClientLoop(RedisClient client, ClientSocket socket, RedisP
             await WaitAsync(SendMessagesAsync(_subscriptions)).ConfigureAwait(false);
         }
 
+        await WriteAsync(reply).ConfigureAwait(false);
+    }
+
+    private ValueTask WriteAsync(in Reply reply)
+    {
+        if (reply.SizeBytes is >= UnsentReplies.LargeBytes and var bytes)
+        {
+            return SendLargeAsync(reply, bytes);
+        }
+
         RespWriter.Write(_output, reply, client.IsResp3);
+        return default;
+    }
+
+    private async ValueTask SendLargeAsync(Reply reply, long bytes)
+    {
+        await RespWriter.WriteInPiecesAsync(_output, reply, client.IsResp3, SendIfDueAsync).ConfigureAwait(false);
+        client.Runner.Unsent.Remove(bytes);
+
+        Task SendIfDueAsync() => _output.IsDue ? WaitAsync(_output.FlushAsync()) : Task.CompletedTask;
     }
 
     /// <summary>Whether a running command uses one of the keys, and at least one of the two commands is a write.</summary>
@@ -263,7 +299,7 @@ internal sealed class ClientLoop(RedisClient client, ClientSocket socket, RedisP
         var count = _running.Count;
         while (_running.TryDequeue(out var running))
         {
-            RespWriter.Write(_output, await running.ConfigureAwait(false), client.IsResp3);
+            await WriteAsync(await running.ConfigureAwait(false)).ConfigureAwait(false);
         }
 
         if (count > 0)

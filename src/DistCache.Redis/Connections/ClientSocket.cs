@@ -14,6 +14,7 @@ internal sealed class ClientSocket(Socket socket, BufferBudget budget, PortLog l
     /// <summary>The default of Redis.</summary>
     private const int KeepAliveSeconds = 300;
 
+    private readonly CancellationTokenSource _closed = new();
     private long _heldBytes;
 
     /// <summary>Raised once, on the thread that closes the connection.</summary>
@@ -24,6 +25,9 @@ internal sealed class ClientSocket(Socket socket, BufferBudget budget, PortLog l
     public IPAddress LocalAddress { get; } = AddressOf(socket.LocalEndPoint);
 
     public IPAddress RemoteAddress { get; } = AddressOf(socket.RemoteEndPoint);
+
+    /// <summary>Cancelled when this side closes the connection.</summary>
+    public CancellationToken ClosedToken => _closed.Token;
 
     public long HeldBytes => Volatile.Read(ref _heldBytes);
 
@@ -66,6 +70,8 @@ internal sealed class ClientSocket(Socket socket, BufferBudget budget, PortLog l
         await encrypted.AuthenticateAsServerAsync(new() { ServerCertificateContext = certificate }, deadline.Token).ConfigureAwait(false);
     }
 
+    public void EndSending() => socket.Shutdown(SocketShutdown.Send);
+
     /// <summary>Counts memory before it is allocated.</summary>
     /// <exception cref="IOException">The connection is closed, possibly because of these bytes.</exception>
     public void Hold(long bytes)
@@ -104,6 +110,7 @@ internal sealed class ClientSocket(Socket socket, BufferBudget budget, PortLog l
         if (Interlocked.Exchange(ref _heldBytes, Closed) is >= 0 and var held)
         {
             Closing?.Invoke();
+            _closed.CancelAsync().Forget();
             budget.Add(-held);
             try
             {

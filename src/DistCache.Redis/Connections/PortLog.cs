@@ -9,6 +9,8 @@ internal sealed partial class PortLog(ILogger logger)
 {
     private readonly LogThrottle _failures = new(TimeSpan.FromMinutes(1), TimeProvider.System);
     private readonly LogThrottle _evictions = new(TimeSpan.FromMinutes(1), TimeProvider.System);
+    private readonly LogThrottle _fullPort = new(TimeSpan.FromMinutes(1), TimeProvider.System);
+    private readonly LogThrottle _fullBudget = new(TimeSpan.FromMinutes(1), TimeProvider.System);
 
     public void Failed(string work, Exception exception)
     {
@@ -26,6 +28,22 @@ internal sealed partial class PortLog(ILogger logger)
         }
     }
 
+    public void TooManyClients(IPAddress client, int maximum)
+    {
+        if (_fullPort.TryPass())
+        {
+            LogTooManyClients(logger, client, maximum);
+        }
+    }
+
+    public void OutOfBudget(string command, IPAddress client, long neededBytes, long limitBytes)
+    {
+        if (_fullBudget.TryPass())
+        {
+            LogOutOfBudget(logger, command, client, neededBytes, limitBytes);
+        }
+    }
+
     [LoggerMessage(902, LogLevel.Error, "The Redis port failed to {Work}. It goes on serving clients.")]
     private static partial void LogFailed(ILogger logger, string work, Exception exception);
 
@@ -35,4 +53,20 @@ internal sealed partial class PortLog(ILogger logger)
         "The Redis port closed a connection from {Client}: {Reason}. Let the client read its replies sooner, or send less at once."
     )]
     private static partial void LogEvicted(ILogger logger, IPAddress client, string reason);
+
+    [LoggerMessage(
+        904,
+        LogLevel.Warning,
+        "The Redis port refused a connection from {Client}, because {Maximum} clients are connected. "
+            + "Look for a client that leaks connections, or raise RedisPortOptions.MaximumConnections."
+    )]
+    private static partial void LogTooManyClients(ILogger logger, IPAddress client, int maximum);
+
+    [LoggerMessage(
+        905,
+        LogLevel.Warning,
+        "The Redis port refused the command {Command} from {Client}, which needs at least {NeededBytes} of the {LimitBytes} bytes that "
+            + "running commands share. Use smaller values, or give the process more memory (see RedisPortOptions.CommandMemoryLimit)."
+    )]
+    private static partial void LogOutOfBudget(ILogger logger, string command, IPAddress client, long neededBytes, long limitBytes);
 }

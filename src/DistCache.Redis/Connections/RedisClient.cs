@@ -31,6 +31,8 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
 
     public ClientLoop Loop => field ??= new ClientLoop(this, socket, port);
 
+    public CommandRunner Runner { get; } = new(port, socket);
+
     public bool IsResp3 { get; set; }
 
     public string Name { get; set; } = "";
@@ -126,6 +128,7 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
         finally
         {
             _deadline.Dispose();
+            Runner.Dispose();
             _subscriptions?.Dispose();
         }
     }
@@ -162,7 +165,7 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
         Reply reply;
         try
         {
-            reply = await RunAsync(call).ConfigureAwait(false);
+            reply = await Runner.RunAsync(call).ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is not WatchException && !_deadline.IsCancellationRequested)
         {

@@ -50,7 +50,8 @@ internal sealed class KeyScan(NodeEntrance node) : IDisposable
         TopologyView view,
         Member[] owners,
         ulong cursor,
-        KeyFilter filter
+        KeyFilter filter,
+        CommandMemory memory
     )
     {
         var firstTag = owners.Aggregate(view.SlotMapHash, (hash, owner) => StableHash.Mix(hash ^ owner.Record.Identity.Origin)) % Tags;
@@ -70,6 +71,7 @@ internal sealed class KeyScan(NodeEntrance node) : IDisposable
         do
         {
             var page = await _pages.ReadAsync(view, owners[turn], position, filter).ConfigureAwait(false);
+            memory.Take(page.Keys.Sum(static key => key.Length + KeyBytes));
             keys.AddRange(page.Keys);
             seen += Math.Max(filter.Limit, view.IsSelf(owners[turn]) ? 0 : KeyPages.SmallestRemoteLimit);
             (turn, position, start) = page.Next.IsEnd ? (turn + 1, 0, 0) : (turn, page.Next.Position, start);
@@ -91,7 +93,8 @@ internal sealed class KeyScan(NodeEntrance node) : IDisposable
         TopologyView view,
         Member[] owners,
         ReadOnlyMemory<byte> pattern,
-        long limitBytes
+        long limitBytes,
+        CommandMemory memory
     )
     {
         var (keys, bytes) = (new HashSet<ReadOnlyMemory<byte>>(BytesComparer.Instance), 0L);
@@ -99,8 +102,10 @@ internal sealed class KeyScan(NodeEntrance node) : IDisposable
         {
             await foreach (var page in ReadAsync(view, owner, default, KeyFilter.All with { Pattern = pattern }).ConfigureAwait(false))
             {
+                var pageBytes = page.Keys.Sum(static key => key.Length + KeyBytes);
+                memory.Take(pageBytes);
                 keys.UnionWith(page.Keys);
-                bytes += page.Keys.Sum(static key => key.Length + KeyBytes);
+                bytes += pageBytes;
                 if (bytes > limitBytes)
                 {
                     throw new RedisException($"ERR the keys take more than {limitBytes >> 20} MiB: use SCAN");

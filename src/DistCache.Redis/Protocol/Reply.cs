@@ -33,12 +33,18 @@ internal readonly record struct Reply(
     Reply[]? Items = null
 )
 {
+    /// <summary>This structure and the header of its array.</summary>
+    private const int OverheadBytes = 72;
+
     public static readonly Reply Ok = Text("OK");
     public static readonly Reply Null = new(ReplyKind.Null);
     public static readonly Reply NullArray = new(ReplyKind.NullArray);
     public static readonly Reply Zero = new(ReplyKind.Number);
     public static readonly Reply One = new(ReplyKind.Number, 1);
     public static readonly Reply Empty = new(ReplyKind.Array, Items: []);
+
+    /// <summary>The memory that the finished reply holds.</summary>
+    public long SizeBytes => OverheadBytes + Bytes.Length + (Items?.Sum(static item => item.SizeBytes) ?? 0);
 
     public static Reply Text(string text) => new(ReplyKind.Text, Bytes: Encoding.UTF8.GetBytes(text));
 

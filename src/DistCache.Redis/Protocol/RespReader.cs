@@ -86,6 +86,21 @@ internal sealed class RespReader(int maximumBulkBytes)
         return arguments;
     }
 
+    /// <summary>The name and the arguments of the array that was found, without a copy.</summary>
+    public ReadOnlyMemory<byte>[] Slice(ReadOnlyMemory<byte> command)
+    {
+        var arguments = new ReadOnlyMemory<byte>[Count];
+        var position = command.Span.IndexOf((byte)'\n') + 1;
+        for (var i = 0; i < arguments.Length; i++)
+        {
+            TryReadNumber(command.Span, ref position, "", out var length);
+            arguments[i] = command.Slice(position, (int)length);
+            position += (int)length + LineEnd.Length;
+        }
+
+        return arguments;
+    }
+
     private bool TryPassArray(ReadOnlySpan<byte> received, bool isAuthenticated)
     {
         if (_position == 0)

@@ -9,6 +9,7 @@ namespace DistCache.Redis.Protocol;
 internal static class RespWriter
 {
     private const int LongestNumber = 24;
+    private const int PieceBytes = 256 << 10;
 
     public static void Write(IBufferWriter<byte> output, in Reply reply, bool isResp3)
     {
@@ -51,6 +52,39 @@ internal static class RespWriter
         }
     }
 
+    /// <summary>Writes a large reply, and lets the caller send each piece, so that the output never has a copy of the whole reply.</summary>
+    public static async ValueTask WriteInPiecesAsync(IBufferWriter<byte> output, Reply reply, bool isResp3, Func<Task> afterPiece)
+    {
+        if (reply.Items is { } items)
+        {
+            if (reply.Kind != ReplyKind.Sequence)
+            {
+                WriteCount(output, reply, isResp3);
+            }
+
+            foreach (var item in items)
+            {
+                await WriteInPiecesAsync(output, item, isResp3, afterPiece).ConfigureAwait(false);
+            }
+        }
+        else if (reply is { Kind: ReplyKind.Bulk, Bytes: { Length: > PieceBytes } bytes })
+        {
+            WriteNumber(output, (byte)'$', bytes.Length);
+            for (var start = 0; start < bytes.Length; start += PieceBytes)
+            {
+                await afterPiece().ConfigureAwait(false);
+                output.Write(bytes.Span.Slice(start, Math.Min(PieceBytes, bytes.Length - start)));
+            }
+
+            output.Write("\r\n"u8);
+        }
+        else
+        {
+            await afterPiece().ConfigureAwait(false);
+            Write(output, reply, isResp3);
+        }
+    }
+
     /// <summary>
     /// Formats a number as Redis does: an integer without a fraction, any other number with the fewest digits that round-trip.
     /// </summary>
@@ -68,6 +102,15 @@ internal static class RespWriter
 
     private static void WriteItems(IBufferWriter<byte> output, in Reply reply, bool isResp3)
     {
+        WriteCount(output, reply, isResp3);
+        foreach (var item in reply.Items!)
+        {
+            Write(output, item, isResp3);
+        }
+    }
+
+    private static void WriteCount(IBufferWriter<byte> output, in Reply reply, bool isResp3)
+    {
         var items = reply.Items!;
         var (mark, count) = (isResp3, reply.Kind) switch
         {
@@ -77,10 +120,6 @@ internal static class RespWriter
             _ => ((byte)'*', items.Length),
         };
         WriteNumber(output, mark, count);
-        foreach (var item in items)
-        {
-            Write(output, item, isResp3);
-        }
     }
 
     private static void WriteBulk(IBufferWriter<byte> output, ReadOnlySpan<byte> bytes)

@@ -26,13 +26,17 @@ internal sealed record Script(string Hash, Prototype Code, long SizeBytes, bool 
 
     public static string HashOf(ReadOnlySpan<byte> source) => Convert.ToHexStringLower(SHA1.HashData(source));
 
+    public static bool IsSessionScript(ReadOnlySpan<byte> source) =>
+        source.Length <= MaximumSourceBytes
+        && string.Concat(Encoding.Latin1.GetString(source).Where(static letter => !char.IsWhiteSpace(letter)))
+            .Replace("HMSET", "HSET", StringComparison.Ordinal) == SessionScript;
+
     public static Script Compile(ReadOnlySpan<byte> source)
     {
         var text = Encoding.Latin1.GetString(source);
         var header = text.StartsWith("#!", StringComparison.Ordinal) ? text.Split('\n', 2)[0] : "";
         var isReadOnly = header.Length > 0 && ReadFlags(header).Contains("no-writes");
-        var bare = string.Concat(text.Where(static letter => !char.IsWhiteSpace(letter)));
-        var setsSession = bare.Replace("HMSET", "HSET", StringComparison.Ordinal) == SessionScript;
+        var setsSession = IsSessionScript(source);
         try
         {
             var state = LuaState.Create();

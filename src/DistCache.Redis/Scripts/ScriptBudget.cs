@@ -34,6 +34,9 @@ internal sealed class ScriptBudget : IDisposable
     /// <summary>Why the run has to end without a commit. Once it is set, nothing that catches errors may let the script go on.</summary>
     public Exception? Failure { get; private set; }
 
+    /// <summary>The run's part of the memory that all commands share.</summary>
+    public CommandMemory Memory { get; set; } = CommandMemory.Unlimited;
+
     public long UsedBytes => _bytes;
 
     public Exception Fail(Exception failure) => Failure ??= failure;
@@ -66,6 +69,12 @@ internal sealed class ScriptBudget : IDisposable
             _isHeavy = HeavyTurn.Wait(WaitMilliseconds);
             CheckTime();
         }
+
+        // During a command, its values count by themselves.
+        if (!_isInCommand)
+        {
+            Share(_bytes + plannedBytes);
+        }
     }
 
     /// <summary>Counts memory that a command has left behind.</summary>
@@ -80,7 +89,10 @@ internal sealed class ScriptBudget : IDisposable
     {
         Check();
         _isInCommand = true;
+        var usedBytes = Memory.UsedBytes;
         var reply = Wait(command());
+        Memory.Rewind(usedBytes);
+        Share(_bytes);
         Check();
         _isInCommand = false;
         return reply;
@@ -126,6 +138,19 @@ internal sealed class ScriptBudget : IDisposable
         )
         {
             GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
+        }
+    }
+
+    /// <summary>A refusal ends the run, even if a command has turned it into an error that the script could catch.</summary>
+    private void Share(long bytes)
+    {
+        try
+        {
+            Memory.Keep(Memory.IsRefused ? throw CommandMemory.Refusal : bytes);
+        }
+        catch (RedisException refusal)
+        {
+            throw Fail(refusal);
         }
     }
 

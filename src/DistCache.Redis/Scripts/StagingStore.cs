@@ -20,6 +20,9 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
     private ulong _writes;
     private bool _isOutdated;
 
+    /// <inheritdoc/>
+    public override CommandMemory Memory => target.Memory;
+
     public IReadOnlyCollection<ReadOnlyMemory<byte>> Keys => _keys.Keys;
 
     public Repetition Repetition { get; set; }

@@ -1,11 +1,11 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
 using DistCache.Caches;
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
-using DistCache.Redis.Commands;
 using DistCache.Redis.Protocol;
 using DistCache.Redis.Values;
 
@@ -34,8 +34,11 @@ internal sealed class NodeStore(
 
     private readonly OperationObserver _observer = new(CacheUse.RedisPort, node.HotKeys);
     private readonly RecentCollections _recent = recent ?? new();
-    private long _unsentBytes;
-    private Action<int>? _countUnsent;
+    private readonly StrongBox<long> _unsentBytes = new();
+    private CommandMemory _memory = CommandMemory.Unlimited;
+
+    /// <summary>The part of <see cref="UnsentBytes"/> that this store's command has added.</summary>
+    private long _ownUnsentBytes;
 
     /// <summary>What an entry is read for.</summary>
     private enum Purpose
@@ -69,9 +72,23 @@ internal sealed class NodeStore(
     /// </summary>
     public long UnsentBytes
     {
-        get => _unsentBytes;
-        set => _unsentBytes = value;
+        get => _unsentBytes.Value;
+        set => AddUnsent(value - _unsentBytes.Value);
     }
+
+    /// <inheritdoc/>
+    public override CommandMemory Memory => _memory;
+
+    /// <summary>This store for one run of a command, which counts the values that it reads and writes.</summary>
+    public NodeStore ForCommand(CommandMemory memory)
+    {
+        var store = (NodeStore)MemberwiseClone();
+        (store._memory, store._ownUnsentBytes) = (memory, 0);
+        return store;
+    }
+
+    /// <summary>The command has dropped the values that it has read.</summary>
+    public void ForgetUnsent() => AddUnsent(-_ownUnsentBytes);
 
     /// <summary>Returns a store over the same entries, with its own count of unsent bytes.</summary>
     public NodeStore ForClient() => new(node, Time, watched: null, _recent);
@@ -97,7 +114,7 @@ internal sealed class NodeStore(
             Release(key, entry.Value);
 
             // No reply counts as more than a quarter of the limit, so that each collection can be read.
-            CountUnsent((int)Math.Min(ReplyLimit.BytesOf(reply), MaximumUnsentBytes / 4));
+            CountUnsent((int)Math.Min(reply.SizeBytes, MaximumUnsentBytes / 4));
             return reply;
         }
         finally
@@ -147,6 +164,8 @@ internal sealed class NodeStore(
             return true;
         }
 
+        // The leader copies the value, and so does the message to another node.
+        Memory.Take(bytes.Length * (node.Topology.Current.IsAlone ? 1L : 2L));
         var packed = (value as CollectionValue)?.Packed;
         var request = new CompareAndSetRequest(
             key,
@@ -302,7 +321,7 @@ internal sealed class NodeStore(
             IsUse = isUse,
             WithValue = withValue,
             IsForChange = isForChange,
-            Admit = purpose == Purpose.Reply ? _countUnsent ??= CountUnsent : null,
+            Admit = purpose == Purpose.Reply ? AdmitReply : Admit,
         };
 
         // A command that changes a value reads it first. That read is no hit or miss of the client.
@@ -325,16 +344,34 @@ internal sealed class NodeStore(
 
         operation?.Found(read.IsHit);
         return read.IsHit
-            ? new RedisEntry(withValue ? value ?? RedisValue.Read(read.Value, read.Version) : null, read.Version, read.Remaining)
+            ? new RedisEntry(
+                withValue ? value?.CountIn(Memory) ?? RedisValue.Read(read.Value, read.Version, Memory) : null,
+                read.Version,
+                read.Remaining
+            )
             {
                 EndsAt = read.EndsAt,
             }
             : new RedisEntry { IsUnknown = read.Verdict == ReadVerdict.Unknown };
     }
 
+    private void Admit(int length) => Memory.Take(length);
+
+    private void AdmitReply(int length)
+    {
+        Admit(length);
+        CountUnsent(length);
+    }
+
+    private long AddUnsent(long bytes)
+    {
+        Interlocked.Add(ref _ownUnsentBytes, bytes);
+        return Interlocked.Add(ref _unsentBytes.Value, bytes);
+    }
+
     private void CountUnsent(int length)
     {
-        if (length > LargeValueBytes && Interlocked.Add(ref _unsentBytes, length) > MaximumUnsentBytes)
+        if (length > LargeValueBytes && AddUnsent(length) > MaximumUnsentBytes)
         {
             throw new RedisException(
                 $"ERR the values that this connection reads at once exceed {MaximumUnsentBytes >> 20} MiB: ask for fewer at a time"
@@ -346,18 +383,33 @@ internal sealed class NodeStore(
     /// The fast path for a node that is alone: writes without queueing behind the changes of the key. This is atomic because there is only
     /// one copy. With several copies, the write could be retried after a concurrent change and undo that change.
     /// </summary>
-    private bool TryWriteAlone(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> value, Lifetime lifetime) =>
-        node.Entries.TryWriteAlone(
+    private bool TryWriteAlone(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> value, Lifetime lifetime)
+    {
+        Memory.BeginWrite();
+        var isWritten = node.Entries.TryWriteAlone(
             key,
             new ReadOnlySequence<byte>(value),
             lifetime.EndsAt != 0 ? new Expiration(lifetime.EndsAt, lifetime.Remaining.Window)
                 : lifetime.Remaining == RemainingTime.Unlimited ? Expiration.None
                 : lifetime.Remaining.ToExpiration(Now)
         );
+        if (!isWritten)
+        {
+            Memory.CancelWrite();
+        }
+
+        return isWritten;
+    }
 
     private async ValueTask<ChangeReply> ChangeAsync(ChangeRequest request)
     {
+        Memory.BeginWrite();
         var reply = await node.Entries.ChangeAsync(request, ChangeMode.ContinuesInline, CancellationToken.None).ConfigureAwait(false);
+        if (reply.Outcome is ChangeOutcome.NotExpected or ChangeOutcome.NoNumber)
+        {
+            Memory.CancelWrite();
+        }
+
         return reply.Outcome switch
         {
             ChangeOutcome.Changed or ChangeOutcome.NotExpected or ChangeOutcome.NoNumber => reply,

@@ -44,6 +44,9 @@ internal abstract class RedisStore(TimeProvider time)
 
     public long Now => Time.GetUtcNow().ToUnixTimeMilliseconds();
 
+    /// <summary>Counts the memory of the command that uses this store.</summary>
+    public virtual CommandMemory Memory => CommandMemory.Unlimited;
+
     protected TimeProvider Time { get; } = time;
 
     /// <summary>Cancelled when the caller of the command has given up.</summary>
@@ -85,6 +88,7 @@ internal abstract class RedisStore(TimeProvider time)
         await queue.WaitAsync(Cancellation).ConfigureAwait(false);
         try
         {
+            var usedBytes = Memory.UsedBytes;
             for (var attempt = 1; attempt <= MaximumAttempts; attempt++)
             {
                 var held = await ReadToChangeAsync(key, withValue).ConfigureAwait(false);
@@ -111,6 +115,8 @@ internal abstract class RedisStore(TimeProvider time)
                     Release(key, value);
                     return reply;
                 }
+
+                Memory.Rewind(usedBytes);
             }
 
             throw new DistCacheUnavailableException(

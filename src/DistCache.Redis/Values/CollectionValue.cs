@@ -74,9 +74,29 @@ internal abstract class CollectionValue : RedisValue
 
     private ReadOnlySpan<byte> Body => Packed.Memory.Span[_bodyAt..];
 
+    /// <summary>The memory for the start and the hash of each element of a stored collection.</summary>
+    public static long IndexBytesOf(ReadOnlySpan<byte> stored)
+    {
+        var fields = stored[HeadBytes..] switch
+        {
+            [MessagePackCode.Array32, _, _, _, _, ..] header => BinaryPrimitives.ReadUInt32BigEndian(header[1..]),
+            [MessagePackCode.Array16, _, _, ..] header => BinaryPrimitives.ReadUInt16BigEndian(header[1..]),
+            _ => 0L,
+        };
+        return Math.Min(fields, stored.Length) * 2 * sizeof(int);
+    }
+
+    /// <summary>Hands a collection that an earlier command has read to another command.</summary>
+    public CollectionValue CountIn(CommandMemory memory)
+    {
+        memory.Take(Packed.Memory.Length + IndexBytesOf(Packed.Memory.Span));
+        Memory = memory;
+        return this;
+    }
+
     public override ReadOnlyMemory<byte> ToBytes() => Packed.Memory;
 
-    public ReadOnlyMemory<byte> MemberAt(int index) => PeekMember(index).ToArray();
+    public ReadOnlyMemory<byte> MemberAt(int index) => CopyOut(PeekMember(index));
 
     /// <summary>A member without a copy. It is valid until the next change.</summary>
     public ReadOnlySpan<byte> PeekMember(int index) => ReadBytes(Body[_starts[index]..], out _);
@@ -142,7 +162,10 @@ internal abstract class CollectionValue : RedisValue
     {
         Edit[] ordered =
         [
-            .. edits.Where(static edit => edit.Removed + edit.Inserted.Length > 0).OrderBy(static edit => (edit.Index, edit.Removed)),
+            .. edits
+                .Where(static edit => edit.Removed + edit.Inserted.Length > 0)
+                .Select(Counted)
+                .OrderBy(static edit => (edit.Index, edit.Removed)),
         ];
         var before = Count;
         var together = ordered.Length > MostSingleEdits ? ordered.Length : 1;
@@ -157,9 +180,15 @@ internal abstract class CollectionValue : RedisValue
             var writer = new MessagePackWriter(header);
             writer.WriteArrayHeader(Count * FieldsPerElement);
             writer.Flush();
-            Packed.Apply(new Splice(HeadBytes, _bodyAt - HeadBytes, header.WrittenMemory));
+            Packed.Apply(new Splice(HeadBytes, _bodyAt - HeadBytes, header.WrittenMemory), Memory);
             _bodyAt = HeadBytes + header.WrittenCount;
         }
+    }
+
+    protected ReadOnlyMemory<byte> CopyOut(ReadOnlySpan<byte> bytes)
+    {
+        Memory.Take(bytes.Length + CommandMemory.ItemBytes);
+        return bytes.ToArray();
     }
 
     /// <summary>The encoded value or score behind a member.</summary>
@@ -207,10 +236,33 @@ internal abstract class CollectionValue : RedisValue
         list.InsertRange(index + overwritten, source[overwritten..]);
     }
 
+    private Edit Counted(Edit edit)
+    {
+        Memory.Take(CommandMemory.ItemBytes);
+        return edit;
+    }
+
+    /// <summary>An upper bound for the bytes that replace the range of these ordered edits.</summary>
+    private int BytesAfter(ReadOnlySpan<Edit> edits)
+    {
+        const int FramingBytes = 1 + sizeof(uint) + ScoreBytes;
+        var (bytes, end) = ((long)FramingBytes, edits[0].Index);
+        foreach (var edit in edits)
+        {
+            bytes += _starts[edit.Index] - _starts[end];
+            bytes += edit.Inserted.Sum(static element => (long)element.Member.Length + element.Value.Length + FramingBytes);
+            end = edit.Index + edit.Removed;
+        }
+
+        return bytes <= int.MaxValue / 2 ? (int)bytes : throw TooLong(TypeName);
+    }
+
     /// <summary>Replaces the range from the first to the last of these ordered edits with one splice.</summary>
     private void ApplyAsOne(ReadOnlySpan<Edit> edits)
     {
-        var output = new ArrayBufferWriter<byte>();
+        var capacity = BytesAfter(edits);
+        Memory.Take(capacity);
+        var output = new ArrayBufferWriter<byte>(capacity);
         var writer = new MessagePackWriter(output);
         var (first, end) = (edits[0].Index, edits[0].Index);
         foreach (var edit in edits)
@@ -226,7 +278,7 @@ internal abstract class CollectionValue : RedisValue
 
         writer.Flush();
         var (offset, removedBytes) = (_starts[first], _starts[end] - _starts[first]);
-        Packed.Apply(new Splice(_bodyAt + offset, removedBytes, output.WrittenMemory));
+        Packed.Apply(new Splice(_bodyAt + offset, removedBytes, output.WrittenMemory), Memory);
 
         List<int> ends = [];
         AddEnds(output.WrittenSpan, offset, ends);

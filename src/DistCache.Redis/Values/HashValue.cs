@@ -10,7 +10,7 @@ internal sealed class HashValue(ReadOnlyMemory<byte> stored) : CollectionValue(T
 
     public override string TypeName => "hash";
 
-    public ReadOnlyMemory<byte> ValueAt(int index) => ReadBytes(PeekRest(index), out _).ToArray();
+    public ReadOnlyMemory<byte> ValueAt(int index) => CopyOut(ReadBytes(PeekRest(index), out _));
 
     public ReadOnlyMemory<byte>? Find(ReadOnlyMemory<byte> field) =>
         IndexOf(field) is >= 0 and var index ? ValueAt(index) : default(ReadOnlyMemory<byte>?);

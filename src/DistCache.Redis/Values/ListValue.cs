@@ -23,8 +23,14 @@ internal sealed class ListValue(ReadOnlyMemory<byte> stored) : CollectionValue(T
     }
 
     /// <summary>The indexes of the equal items among the <paramref name="searched"/> items nearest to one end.</summary>
-    public IEnumerable<int> Find(ReadOnlyMemory<byte> item, bool isLeft, int searched = int.MaxValue) =>
-        IndexesFrom(isLeft).Take(searched).Where(index => PeekMember(index).SequenceEqual(item.Span));
+    public IEnumerable<int> Find(ReadOnlyMemory<byte> item, bool isLeft, int searched = int.MaxValue)
+    {
+        foreach (var index in IndexesFrom(isLeft).Take(searched).Where(index => PeekMember(index).SequenceEqual(item.Span)))
+        {
+            Memory.Take(CommandMemory.ItemBytes);
+            yield return index;
+        }
+    }
 
     private IEnumerable<int> IndexesFrom(bool isLeft) => isLeft ? Indexes : Indexes.Select(index => Count - 1 - index);
 }

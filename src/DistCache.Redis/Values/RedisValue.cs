@@ -25,6 +25,9 @@ internal abstract class RedisValue
     /// <summary>Whether the value is an empty collection. Redis has no empty collections, so the entry is then removed.</summary>
     public abstract bool IsEmpty { get; }
 
+    /// <summary>Counts what is copied out of the value, and what its changes allocate.</summary>
+    public CommandMemory Memory { get; set; } = CommandMemory.Unlimited;
+
     protected static ReadOnlySpan<byte> Mark => [0x00, 0xD1, 0x57, 0xCA, 0xC4, 0xE5];
 
     /// <summary>The value refers to the stored bytes, and never changes them.</summary>
@@ -42,9 +45,16 @@ internal abstract class RedisValue
             };
 
     /// <summary>Reads a value whose later changes can be sent as a patch of this version.</summary>
-    public static RedisValue Read(ReadOnlyMemory<byte> stored, EntryVersion version)
+    public static RedisValue Read(ReadOnlyMemory<byte> stored, EntryVersion version, CommandMemory? memory = null)
     {
+        memory ??= CommandMemory.Unlimited;
+        if (IsMarked(stored.Span) && stored.Span[Mark.Length] != StringValue.TypeMark)
+        {
+            memory.Take(CollectionValue.IndexBytesOf(stored.Span));
+        }
+
         var value = Read(stored);
+        value.Memory = memory;
         if (value is CollectionValue collection and not SortedSetValue { WasUnordered: true })
         {
             collection.Packed.MarkStored(version);
@@ -59,7 +69,16 @@ internal abstract class RedisValue
     public abstract ReadOnlyMemory<byte> ToBytes();
 
     /// <summary>An equal value that later changes of this value do not affect.</summary>
-    public RedisValue Copy() => this is StringValue ? this : Read(ToBytes().ToArray());
+    public RedisValue Copy()
+    {
+        if (this is StringValue)
+        {
+            return this;
+        }
+
+        Memory.Take(ToBytes().Length);
+        return Read(ToBytes().ToArray(), version: default, Memory);
+    }
 
     protected static bool IsMarked(ReadOnlySpan<byte> stored) => stored.Length >= HeadBytes && stored.StartsWith(Mark);
 }

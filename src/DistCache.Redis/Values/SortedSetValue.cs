@@ -28,7 +28,11 @@ internal sealed class SortedSetValue : CollectionValue
 
     public double ScoreAt(int index) => BinaryPrimitives.ReadDoubleBigEndian(PeekRest(index)[1..]);
 
-    public Element ElementAt(int index) => new(MemberAt(index), Score: ScoreAt(index));
+    public Element ElementAt(int index)
+    {
+        Memory.Take(CommandMemory.ItemBytes);
+        return new(MemberAt(index), Score: ScoreAt(index));
+    }
 
     /// <summary>Adds these distinct members, or gives them their new scores.</summary>
     public void Set(params IReadOnlyCollection<Element> elements)

@@ -36,11 +36,12 @@ internal sealed class SplicedBytes(ReadOnlyMemory<byte> initial)
     public ValuePatch? PatchSince(EntryVersion version) =>
         IsLarge && version != default && version == _base ? new(_base, [.. _splices]) : null;
 
-    public void Apply(Splice splice)
+    public void Apply(Splice splice, CommandMemory memory)
     {
         var needed = Memory.Length + splice.Inserted.Length;
         if (_buffer is null || needed > _buffer.Length)
         {
+            memory.Take(needed + (needed / SparePart));
             _buffer = GC.AllocateUninitializedArray<byte>(needed + (needed / SparePart));
             Memory.CopyTo(_buffer);
         }

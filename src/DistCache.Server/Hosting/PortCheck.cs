@@ -1,5 +1,5 @@
-using System.Net;
 using System.Net.Sockets;
+using DistCache.Redis;
 using DistCache.Server.Settings;
 
 namespace DistCache.Server.Hosting;
@@ -19,13 +19,13 @@ internal static class PortCheck
 
     private static string? FindProblem(ListenAddress address)
     {
-        var ip = address.Resolve();
+        var resolved = address.Resolve();
         SocketException? failure = null;
         for (var port = address.FirstPort; port <= address.LastPort; port++)
         {
             try
             {
-                Bind(new IPEndPoint(ip, port));
+                Array.ForEach(ListeningSockets.Open(resolved, port), static socket => socket.Dispose());
                 return null;
             }
             catch (SocketException exception)
@@ -41,16 +41,5 @@ internal static class PortCheck
             _ => $"cannot be opened: {CommandException.ReasonOf(failure)}. Choose another address",
         };
         return $"The {address.Port.Name} {address} {problem} with {address.Port.Flag} ({address.Port.Key}).";
-    }
-
-    private static void Bind(IPEndPoint endPoint)
-    {
-        using var socket = new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
-        if (endPoint.Address.Equals(IPAddress.IPv6Any))
-        {
-            socket.DualMode = true;
-        }
-
-        socket.Bind(endPoint);
     }
 }

@@ -1,4 +1,7 @@
+using System.Net;
+using System.Net.Sockets;
 using DistCache.Guarding;
+using DistCache.Redis;
 using DistCache.Server.Jobs;
 using DistCache.Server.Output;
 using DistCache.Server.Settings;
@@ -13,6 +16,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -25,14 +29,22 @@ internal sealed class HttpPort(ListenAddress listen, HttpSettings settings)
     /// <summary>Far more than operators and probes need. A flood of connections must leave sockets for the other two ports.</summary>
     private const int MaximumConnections = 1_024;
 
+    /// <summary>Kestrel cannot choose one free port for both addresses of <c>localhost</c>, so it takes over open sockets.</summary>
+    private Socket[] _sockets = [];
+
     /// <summary>The address of the started port.</summary>
     public static string? UrlOf(IHost host) =>
-        host.Services.GetService<IServer>()?.Features.GetRequiredFeature<IServerAddressesFeature>().Addresses.Single();
+        host.Services.GetService<IServer>()?.Features.GetRequiredFeature<IServerAddressesFeature>().Addresses.First();
 
     /// <summary>Ignores the variables of ASP.NET Core, which could open ports that no check has seen.</summary>
     public void AddTo(IHostBuilder host) =>
         host.ConfigureWebHost(
-            web => web.UseKestrelCore().ConfigureKestrel(Listen).ConfigureServices(AddServices).Configure(AddPipeline),
+            web =>
+                web.UseKestrelCore()
+                    .UseSockets(options => options.CreateBoundListenSocket = FindSocket)
+                    .ConfigureKestrel(Listen)
+                    .ConfigureServices(AddServices)
+                    .Configure(AddPipeline),
             static options => options.SuppressEnvironmentConfiguration = true
         );
 
@@ -40,16 +52,36 @@ internal sealed class HttpPort(ListenAddress listen, HttpSettings settings)
     {
         kestrel.AddServerHeader = false;
         kestrel.Limits.MaxConcurrentConnections = MaximumConnections;
-        kestrel.Listen(listen.Resolve(), listen.FirstPort, options =>
+        var https = Certificates.ReadServer(settings);
+        foreach (var endPoint in ChooseEndPoints())
         {
-            options.Protocols = HttpProtocols.Http1;
-            options.Use(next => connection => AbortAtStopAsync(connection, next));
-            if (Certificates.ReadServer(settings) is { } https)
+            kestrel.Listen(endPoint, options =>
             {
-                options.UseHttps(https);
-            }
-        });
+                options.Protocols = HttpProtocols.Http1;
+                options.Use(next => connection => AbortAtStopAsync(connection, next));
+                if (https is not null)
+                {
+                    options.UseHttps(https);
+                }
+            });
+        }
     }
+
+    private EndPoint[] ChooseEndPoints()
+    {
+        var addresses = listen.Resolve();
+        if (addresses is [var only])
+        {
+            return [new IPEndPoint(only, listen.FirstPort)];
+        }
+
+        _sockets = ListeningSockets.Open(addresses, listen.FirstPort);
+        return Array.ConvertAll(_sockets, static socket => socket.LocalEndPoint!);
+    }
+
+    private Socket FindSocket(EndPoint endPoint) =>
+        Array.Find(_sockets, socket => endPoint.Equals(socket.LocalEndPoint))
+        ?? SocketTransportOptions.CreateDefaultBoundListenSocket(endPoint);
 
     /// <summary>The host has no shutdown time-out, so a client with an unfinished request could otherwise delay the last save.</summary>
     private static async Task AbortAtStopAsync(ConnectionContext connection, ConnectionDelegate next)

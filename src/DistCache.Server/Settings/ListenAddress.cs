@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
+using DistCache.Redis;
 
 namespace DistCache.Server.Settings;
 
@@ -34,15 +35,20 @@ internal sealed record ListenAddress(Port Port, string Host, int FirstPort, int 
 
     public static string HostOf(string address) => address[..Math.Max(address.LastIndexOf(':'), 0)].Trim();
 
+    /// <summary>The peer port has only one address, because a node that dials a name tries all its addresses.</summary>
     /// <exception cref="CommandException">The host is an unknown name.</exception>
-    public IPAddress Resolve()
+    public IPAddress[] Resolve()
     {
         try
         {
             return IPAddress.TryParse(Host, out var ip)
-                ? ip
-                : Dns.GetHostAddresses(Host).MinBy(static found => found.AddressFamily)
-                    ?? throw new SocketException((int)SocketError.NoData);
+                ? [ip]
+                : (Port == Port.Peer ? null : ListeningSockets.FindLoopbacks(Host))
+                    ??
+                    [
+                        Dns.GetHostAddresses(Host).MinBy(static found => found.AddressFamily)
+                            ?? throw new SocketException((int)SocketError.NoData),
+                    ];
         }
         catch (SocketException exception)
         {

@@ -42,7 +42,7 @@ internal static class AlgebraCommands
     private static ValueTask<Reply> StoreSetAsync(CommandCall call, Operator kind) =>
         new SourceKeys(call, 2, call.Count - 2).StoreAsync(call[1], values =>
         {
-            var set = new SetValue();
+            var set = new SetValue { Memory = call.Store.Memory };
             return (set, set.Add(Combine(SetsOf(values), kind)));
         });
 
@@ -78,7 +78,7 @@ internal static class AlgebraCommands
     {
         var sets = AnySetsOf(await CountedKeysOf(call).ReadAsync().ConfigureAwait(false));
         var options = ScoreOptions.Read(call, sets.Length, kind);
-        var result = CombineWithScores(sets, kind, options);
+        var result = CombineWithScores(sets, kind, options, call.Store.Memory);
         return SortedSetCommands.List(call, result.Indexes.Select(result.ElementAt), options.HasScores);
     }
 
@@ -86,7 +86,7 @@ internal static class AlgebraCommands
         CountedKeysOf(call)
             .StoreAsync(call[1], values =>
             {
-                var result = CombineWithScores(AnySetsOf(values), kind, ScoreOptions.Read(call, values.Length, kind));
+                var result = CombineWithScores(AnySetsOf(values), kind, ScoreOptions.Read(call, values.Length, kind), call.Store.Memory);
                 return (result, result.Count);
             });
 
@@ -110,23 +110,44 @@ internal static class AlgebraCommands
     {
         var first = kind == Operator.Intersection ? sets.MinBy(static set => set.Count)! : sets[0];
         var members = first.Members.ToHashSet(BytesComparer.Instance);
-        Action<IEnumerable<ReadOnlyMemory<byte>>> combine = kind switch
+        var bySpan = members.GetAlternateLookup<ReadOnlySpan<byte>>();
+        foreach (var set in kind == Operator.Intersection ? sets.Where(set => set != first) : sets[1..])
         {
-            Operator.Union => members.UnionWith,
-            Operator.Intersection => members.IntersectWith,
-            _ => members.ExceptWith,
-        };
-        foreach (var set in kind == Operator.Intersection ? sets : sets[1..])
-        {
-            combine(set.Members);
+            // Only the members that a union adds are copied.
+            switch (kind)
+            {
+                case Operator.Union:
+                    members.UnionWith(set.Indexes.Where(index => !bySpan.Contains(set.PeekMember(index))).Select(set.MemberAt));
+                    break;
+                case Operator.Intersection:
+                    members.IntersectWith(CommonWith(set));
+                    break;
+                default:
+                    members.ExceptWith(CommonWith(set));
+                    break;
+            }
         }
 
         return [.. members];
+
+        IEnumerable<ReadOnlyMemory<byte>> CommonWith(CollectionValue set)
+        {
+            foreach (var index in set.Indexes)
+            {
+                if (bySpan.TryGetValue(set.PeekMember(index), out var member))
+                {
+                    yield return member;
+                }
+            }
+        }
     }
 
-    private static SortedSetValue CombineWithScores(CollectionValue[] sets, Operator kind, ScoreOptions options)
+    private static SortedSetValue CombineWithScores(CollectionValue[] sets, Operator kind, ScoreOptions options, CommandMemory memory)
     {
-        var scores = Combine(sets, kind).ToDictionary(static member => member, static _ => (double?)null, BytesComparer.Instance);
+        var usedBytes = memory.UsedBytes;
+        var members = Combine(sets, kind);
+        memory.Take((long)members.Length * CommandMemory.ItemBytes);
+        var scores = members.ToDictionary(static member => member, static _ => (double?)null, BytesComparer.Instance);
         var bySpan = scores.GetAlternateLookup<ReadOnlySpan<byte>>();
 
         // Redis adds the scores from the smallest set to the largest, and the order affects the rounding.
@@ -143,8 +164,9 @@ internal static class AlgebraCommands
             }
         }
 
-        var result = new SortedSetValue();
+        var result = new SortedSetValue { Memory = memory };
         result.Set([.. scores.Select(static pair => new Element(pair.Key, Score: pair.Value!.Value))]);
+        memory.Rewind(usedBytes + (2L * result.ToBytes().Length));
         return result;
 
         static double OrZero(double score) => double.IsNaN(score) ? 0 : score;

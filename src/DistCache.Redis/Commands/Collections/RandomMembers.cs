@@ -35,8 +35,11 @@ internal static class RandomMembers
     /// <summary>Up to <paramref name="count"/> distinct indexes, by Floyd's sampling algorithm.</summary>
     public static int[] Choose(CollectionValue collection, int count)
     {
-        HashSet<int> chosen = [];
-        for (var last = Math.Max(0, collection.Count - count); last < collection.Count; last++)
+        const int IndexBytes = 24;
+        count = Math.Clamp(count, 0, collection.Count);
+        collection.Memory.Take((long)count * IndexBytes);
+        var chosen = new HashSet<int>(count);
+        for (var last = collection.Count - count; last < collection.Count; last++)
         {
             chosen.Add(Random.Shared.Next(last + 1) is var index && chosen.Contains(index) ? last : index);
         }

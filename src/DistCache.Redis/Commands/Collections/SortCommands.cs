@@ -20,8 +20,10 @@ internal static class SortCommands
     private static async ValueTask<Reply> RunAsync(CommandCall call)
     {
         var options = new SortOptions(call);
+        var usedBytes = call.Store.Memory.UsedBytes;
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
+            call.Store.Memory.Rewind(usedBytes);
             var source = await ReadAsync(call, options, call[1]).ConfigureAwait(false);
             var items = await ListAsync(call, options, source.Value ?? new ListValue()).ConfigureAwait(false);
             if (options.Target is not { } target)
@@ -29,7 +31,7 @@ internal static class SortCommands
                 return Reply.Array(items);
             }
 
-            var list = new ListValue();
+            var list = new ListValue { Memory = call.Store.Memory };
             list.Push(isLeft: false, items.Select(static item => item.Bytes));
             var reply = await call.Store.UpdateAsync(target, Replace, withValue: false).ConfigureAwait(false);
             if (reply.Kind != ReplyKind.Null)
@@ -63,6 +65,7 @@ internal static class SortCommands
 
             foreach (var pattern in options.Gets)
             {
+                call.Store.Memory.Take(CommandMemory.ItemBytes);
                 items.Add(await LookUpAsync(call, options, pattern, member).ConfigureAwait(false));
             }
         }
@@ -84,6 +87,7 @@ internal static class SortCommands
             return options.IsDescending ? members.Reverse() : members;
         }
 
+        call.Store.Memory.Take((long)source.Count * CommandMemory.ItemBytes);
         var weighted = new List<Weighted>(source.Count);
         foreach (var member in source.Members)
         {
@@ -124,13 +128,16 @@ internal static class SortCommands
         }
 
         byte[] key = [.. pattern.Span[..star], .. member.Span, .. suffix.Span];
+        var usedBytes = call.Store.Memory.UsedBytes;
         var held = KeySpaces.Has(key, KeyTraits.Unlisted) ? default : await ReadAsync(call, options, key).ConfigureAwait(false);
-        return held.Value switch
+        var found = held.Value switch
         {
             StringValue text when field.IsEmpty => Reply.Of(text.Bytes),
             HashValue hash when !field.IsEmpty => Reply.Of(hash.Find(field)),
             _ => Reply.Null,
         };
+        call.Store.Memory.Rewind(usedBytes + found.Bytes.Length);
+        return found;
     }
 
     /// <summary>Redis reads a weight as C does: it ends at a zero byte, may begin with white space, and is 0 if it is empty.</summary>

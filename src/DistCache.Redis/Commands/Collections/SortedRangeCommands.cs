@@ -44,7 +44,7 @@ internal static class SortedRangeCommands
         var query = Query.Read(call, 3, by: null, isReverse: null);
         return new SourceKeys(call, 2, 1).StoreAsync(call[1], values =>
         {
-            var result = new SortedSetValue();
+            var result = new SortedSetValue { Memory = call.Store.Memory };
             result.Set([.. query.Run(CommandCall.Expect<SortedSetValue>(values[0]) ?? new SortedSetValue())]);
             return (result, result.Count);
         });

@@ -45,7 +45,7 @@ internal static class BitCommands
         var isSet = call.Is(3, "1") || (call.Is(3, "0") ? false : throw new RedisException("ERR bit is not an integer or out of range"));
         return call.Store.UpdateAsync(call[1], held =>
         {
-            var bytes = StringCommands.Pad(StringCommands.BytesOf(held.Value).Span, (offset / 8) + 1);
+            var bytes = StringCommands.Pad(StringCommands.BytesOf(held.Value).Span, (offset / 8) + 1, call.Store.Memory);
             var wasSet = Get(bytes, offset);
             Set(bytes, offset, isSet);
             return (held.With(new StringValue(bytes)), Reply.Of(wasSet));
@@ -134,7 +134,7 @@ internal static class BitCommands
         return new SourceKeys(call, 3, call.Count - 3).StoreAsync(call[2], values =>
         {
             var sources = Array.ConvertAll(values, StringCommands.BytesOf);
-            var result = new byte[sources.Max(static source => source.Length)];
+            var result = StringCommands.Pad([], sources.Max(static source => source.Length), call.Store.Memory);
 
             // A shorter source counts as padded with zeros, so that AND leaves zeros beyond the shortest source.
             result.AsSpan(0, sources.Min(static source => source.Length)).Fill(operation.Initial);

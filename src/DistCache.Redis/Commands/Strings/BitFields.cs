@@ -40,7 +40,7 @@ internal static class BitFields
 
         return call.Store.UpdateAsync(call[1], held =>
         {
-            var bytes = StringCommands.Pad(StringCommands.BytesOf(held.Value).Span, (writtenBits.Value + 7) / 8);
+            var bytes = StringCommands.Pad(StringCommands.BytesOf(held.Value).Span, (writtenBits.Value + 7) / 8, call.Store.Memory);
             var replies = Reply.Array([.. steps.Select(step => step.Run(bytes))]);
             return (held.With(new StringValue(bytes)), replies);
         });

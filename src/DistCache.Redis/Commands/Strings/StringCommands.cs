@@ -39,9 +39,11 @@ internal static class StringCommands
     public static ReadOnlyMemory<byte> BytesOf(RedisValue? value) => CommandCall.Expect<StringValue>(value)?.Bytes ?? default;
 
     /// <summary>A copy that is filled with zeros up to this length.</summary>
-    public static byte[] Pad(ReadOnlySpan<byte> bytes, long length)
+    public static byte[] Pad(ReadOnlySpan<byte> bytes, long length, CommandMemory memory)
     {
-        var copy = length <= RedisValue.MaximumBytes ? new byte[Math.Max(bytes.Length, length)] : throw RedisValue.TooLong("string");
+        length = length <= RedisValue.MaximumBytes ? Math.Max(bytes.Length, length) : throw RedisValue.TooLong("string");
+        memory.Take(length);
+        var copy = new byte[length];
         bytes.CopyTo(copy);
         return copy;
     }
@@ -94,24 +96,28 @@ internal static class StringCommands
         }
 
         return await call
-            .Store.UpdateAsync(call[1], held =>
-            {
-                var old = returnsOld || equal is not null ? CommandCall.Expect<StringValue>(held.Value)?.Bytes : null;
-                var isSet =
-                    (!isNew || !held.Exists)
-                    && (!exists || held.Exists)
-                    && (
-                        equal is not { } wanted
-                        || (old is { } present && present.Span.SequenceEqual(wanted.Span) == mustEqual)
-                        || (old is null && !mustEqual)
+            .Store.UpdateAsync(
+                call[1],
+                held =>
+                {
+                    var old = returnsOld || equal is not null ? CommandCall.Expect<StringValue>(held.Value)?.Bytes : null;
+                    var isSet =
+                        (!isNew || !held.Exists)
+                        && (!exists || held.Exists)
+                        && (
+                            equal is not { } wanted
+                            || (old is { } present && present.Span.SequenceEqual(wanted.Span) == mustEqual)
+                            || (old is null && !mustEqual)
+                        );
+                    return (
+                        isSet ? new RedisUpdate(value, lifetime) : null,
+                        returnsOld ? Reply.Of(old)
+                        : isSet ? Reply.Ok
+                        : Reply.Null
                     );
-                return (
-                    isSet ? new RedisUpdate(value, lifetime) : null,
-                    returnsOld ? Reply.Of(old)
-                    : isSet ? Reply.Ok
-                    : Reply.Null
-                );
-            })
+                },
+                withValue: returnsOld || equal is not null
+            )
             .ConfigureAwait(false);
     }
 
@@ -232,19 +238,19 @@ internal static class StringCommands
     }
 
     private static ValueTask<Reply> AppendAsync(CommandCall call) =>
-        call.Store.UpdateAsync(call[1], held => Overwrite(held, BytesOf(held.Value).Length, call[2]));
+        call.Store.UpdateAsync(call[1], held => Overwrite(call, held, BytesOf(held.Value).Length, call[2]));
 
     private static ValueTask<Reply> SetRangeAsync(CommandCall call)
     {
         var offset = call.Index(2) is >= 0 and var index ? index : throw new RedisException("ERR offset is out of range");
         return call.Store.UpdateAsync(call[1], held =>
-            call[3].IsEmpty ? (null, Reply.Of(BytesOf(held.Value).Length)) : Overwrite(held, offset, call[3])
+            call[3].IsEmpty ? (null, Reply.Of(BytesOf(held.Value).Length)) : Overwrite(call, held, offset, call[3])
         );
     }
 
-    private static (RedisUpdate? Next, Reply Reply) Overwrite(RedisEntry held, int offset, ReadOnlyMemory<byte> part)
+    private static (RedisUpdate? Next, Reply Reply) Overwrite(CommandCall call, RedisEntry held, int offset, ReadOnlyMemory<byte> part)
     {
-        var bytes = Pad(BytesOf(held.Value).Span, (long)offset + part.Length);
+        var bytes = Pad(BytesOf(held.Value).Span, (long)offset + part.Length, call.Store.Memory);
         part.CopyTo(bytes.AsMemory(offset));
         return (held.With(new StringValue(bytes)), Reply.Of(bytes.Length));
     }
@@ -256,11 +262,10 @@ internal static class StringCommands
 
         // As in Redis, an end position before the start of the string selects the first byte. A list would return nothing.
         to = to < -text.Length && (from >= 0 || from <= to) ? 0 : to;
-        return Reply.Of(
-            Ranges.Cut(text.Length, from, to) is var (start, length) && length > 0
-                ? text.Slice(start, length)
-                : default(ReadOnlyMemory<byte>)
-        );
+        var part = Ranges.Cut(text.Length, from, to) is var (start, length) && length > 0 ? text.Slice(start, length) : default;
+
+        // A slice would keep the whole value in memory until the reply is sent.
+        return Reply.Of(part.Length == text.Length ? part : Pad(part.Span, part.Length, call.Store.Memory));
     }
 
     private static async ValueTask<Reply> IncrementAsync(CommandCall call, long by)
