@@ -22,6 +22,21 @@ internal sealed class ToolCommandTests
         Assert.That(await client.AskAsync("OBJECT", "FREQ", "k"), Does.Contain("not supported"));
     }
 
+    [TestCase("#", 1_000)]
+    [TestCase("large*", 1)]
+    public async Task Sort_WhoseResultExceedsTheBudget_IsRefusedAndStoresNothing(string pattern, int times)
+    {
+        await using var nodes = await RedisNodes.StartAsync(1, static options => options.CommandMemoryLimit = 1 << 20);
+        using var client = await nodes.ConnectAsync();
+        await client.AskAsync(["RPUSH", "l", .. Enumerable.Repeat("1", 100)]);
+        await client.AskAsync("SET", "large1", new string('x', 50_000));
+        string[] sort = ["SORT", "l", .. Enumerable.Range(0, times).SelectMany(_ => new[] { "GET", pattern })];
+
+        Assert.That(await client.AskAsync(sort), Does.StartWith("-OOM"));
+        Assert.That(await client.AskAsync([.. sort, "STORE", "out"]), Does.StartWith("-OOM"));
+        await client.ExpectAsync($"EXISTS out\nSORT l GET {pattern} LIMIT 0 1 STORE out", ":0", ":1");
+    }
+
     [Test]
     [Category("Slow")]
     public async Task Sort_IntoItsOwnKey_LosesNoConcurrentPush()
