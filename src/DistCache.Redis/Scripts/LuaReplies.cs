@@ -1,5 +1,5 @@
+using System.Text;
 using DistCache.Redis.Protocol;
-using Lua;
 
 namespace DistCache.Redis.Scripts;
 
@@ -9,9 +9,12 @@ internal static class LuaReplies
     /// <summary>A reply is written recursively on a socket's thread. The limit also ends a table that contains itself.</summary>
     private const int MaximumDepth = 100;
 
+    /// <summary>An item of a reply, which is copied once while its array is built.</summary>
+    private const int ItemBytes = 96;
+
     public static LuaTable ToTable(ReadOnlySpan<ReadOnlyMemory<byte>> items)
     {
-        var table = new LuaTable(0, 0);
+        var table = Sandbox.Hold(new LuaTable());
         for (var i = 0; i < items.Length; i++)
         {
             table[i + 1] = LuaText.Of(items[i].Span);
@@ -44,11 +47,11 @@ internal static class LuaReplies
     public static Reply ToReply(LuaValue value, int depth = 0)
     {
         var sandbox = Sandbox.Current;
-        sandbox.Budget.Step();
+        sandbox.Budget.Keep(ItemBytes + ((value.Reference as string)?.Length ?? 0));
         return value.Type switch
         {
-            LuaValueType.String => Reply.Of(LuaText.ToBytes(value.Read<string>())),
-            LuaValueType.Number => Reply.Of((long)value.Read<double>()),
+            LuaValueType.String => Reply.Of(Encoding.Latin1.GetBytes(value.Read<string>())),
+            LuaValueType.Number => Reply.Of((long)value.Number),
             LuaValueType.Boolean when value.ToBoolean() || sandbox.Calls.IsResp3 => Reply.Of(value.ToBoolean()),
             LuaValueType.Table when depth == MaximumDepth => throw sandbox.Budget.Exceed(
                 $"depth ({MaximumDepth} nested tables in a reply)"
@@ -60,7 +63,7 @@ internal static class LuaReplies
 
     private static LuaTable ToTable(Reply[] items, ReplyKind shape, bool isResp3)
     {
-        var table = new LuaTable(0, 0);
+        var table = Sandbox.Hold(new LuaTable());
         for (var i = 0; i < items.Length; i++)
         {
             Sandbox.Current.Budget.Step();
@@ -76,20 +79,29 @@ internal static class LuaReplies
         Reply Convert(LuaValue item) => ToReply(item, depth);
         return ErrorOf(table) is { } error ? Line(ReplyKind.Error, error)
             : table["ok"].TryRead<string>(out var status) ? Line(ReplyKind.Text, status)
-            : table["double"] is { Type: LuaValueType.Number } number ? Reply.Of(number.Read<double>())
+            : table["double"] is { Type: LuaValueType.Number } number ? Reply.Of(number.Number)
             : table["map"].TryRead<LuaTable>(out var map)
-                ? Reply.Map([.. map.SelectMany(static pair => new[] { pair.Key, pair.Value }).Select(Convert)])
-            : table["set"].TryRead<LuaTable>(out var set) ? new Reply(ReplyKind.Set, Items: [.. set.Select(pair => Convert(pair.Key))])
+                ? Reply.Map([.. map.Pairs.SelectMany(static pair => new[] { pair.Key, pair.Value }).Select(Convert)])
+            : table["set"].TryRead<LuaTable>(out var set)
+                ? new Reply(ReplyKind.Set, Items: [.. set.Pairs.Select(pair => Convert(pair.Key))])
             : Reply.Array([.. ItemsOf(table).Select(Convert)]);
     }
 
     private static IEnumerable<LuaValue> ItemsOf(LuaTable table)
     {
-        for (var i = 1; table.TryGetValue(i, out var item); i++)
+        for (var i = 1; table[i] is { IsNil: false } item; i++)
         {
             yield return item;
         }
     }
 
-    private static Reply Line(ReplyKind kind, string text) => new(kind, Bytes: LuaText.ToBytes(text.Replace('\r', ' ').Replace('\n', ' ')));
+    private static Reply Line(ReplyKind kind, string text)
+    {
+        var line = LuaText.BeforeZero(text);
+        Sandbox.Current.Budget.Keep(line.Length);
+        var bytes = Encoding.Latin1.GetBytes(line);
+        bytes.AsSpan().Replace((byte)'\r', (byte)' ');
+        bytes.AsSpan().Replace((byte)'\n', (byte)' ');
+        return new(kind, Bytes: bytes);
+    }
 }

@@ -15,11 +15,16 @@ internal sealed class RepeatableCommands
 
     public static RedisException Conflict => new("another client wrote a key of the script during the commit");
 
+    /// <summary>The memory of the steps, with their arguments and replies.</summary>
+    public long SizeBytes { get; private set; }
+
     /// <summary>False if there are too many steps.</summary>
     /// <param name="function">The step.</param>
     /// <param name="seen">Its reply; null if the script has discarded the reply.</param>
-    public bool TryAdd(Func<RedisEntry, (RedisUpdate? Next, Reply Reply)> function, Reply? seen)
+    /// <param name="argumentBytes">The memory of the arguments that the step refers to.</param>
+    public bool TryAdd(Func<RedisEntry, (RedisUpdate? Next, Reply Reply)> function, Reply? seen, long argumentBytes)
     {
+        SizeBytes += argumentBytes + (seen?.SizeBytes ?? 0);
         _steps.Add((function, seen));
         return _steps.Count <= MaximumSteps;
     }

@@ -1,37 +1,23 @@
 using DistCache.Redis.Commands;
 using DistCache.Redis.Protocol;
-using Lua;
-using Lua.Runtime;
-using Lua.Standard;
 
 namespace DistCache.Redis.Scripts;
 
 /// <summary>
-/// One run of a script, in an interpreter of its own. The run never leaves its thread, so library functions find it in
-/// <see cref="Current"/>. <see cref="InstructionHook"/> enforces the limits.
+/// One run of a script, with an environment of its own. The run never leaves its thread, so library functions find it in
+/// <see cref="Current"/>.
 /// </summary>
 internal sealed class Sandbox(ScriptBudget budget, ScriptCalls calls)
 {
-    /// <summary>The limit of nested function calls, and of nested tables in JSON.</summary>
+    /// <summary>The limit of nested function calls, and of nested tables in JSON and MessagePack.</summary>
     public const int MaximumDepth = 1_000;
-
-    /// <summary>Calls through <c>pcall</c>, <c>gsub</c> or <c>sort</c> use the thread's stack, and are slow to unwind.</summary>
-    public const int MaximumCallbacks = 100;
 
     private const int LongestError = 64 << 10;
 
-    private static readonly Prototype EmptyFunction = Script.Compile("return function() end"u8).Code.ChildPrototypes[0];
-    private static readonly LuaFunction SetMetatableOfType = new(DebugLibrary.Instance.SetMetatable);
-
-    /// <summary>All runs share the metatables. Their field <c>__metatable</c> keeps scripts from reaching them.</summary>
-    private static readonly LuaTable StringMetatable = new() { ["__index"] = StringFunctions.All.Copy(), ["__metatable"] = false };
-
-    private static readonly LuaTable GlobalsMetatable = new Library
+    private static readonly Library GlobalsMetatable = new()
     {
-        { "__index", static call => Current.FindGlobal(call.Text(1)) },
-        { "__newindex", static LuaValue (_) => throw Error("Attempt to modify a readonly table") },
-        { "__metatable", false },
-    }.Copy();
+        { "__index", static LuaValue (call) => throw Error($"Script attempted to access nonexistent global variable '{call.Text(1)}'") },
+    };
 
     /// <summary>All that a script can reach, besides its keys and arguments and <see cref="BaseFunctions"/>.</summary>
     private static readonly Dictionary<string, Library> Libraries = new()
@@ -42,48 +28,62 @@ internal sealed class Sandbox(ScriptBudget budget, ScriptCalls calls)
         ["math"] = NumberFunctions.Mathematics,
         ["bit"] = NumberFunctions.Bits,
         ["cjson"] = JsonFunctions.All,
+        ["cmsgpack"] = MessagePackFunctions.All,
+        ["struct"] = StructFunctions.All,
     };
 
     [ThreadStatic]
     private static Sandbox? _current;
 
-    /// <summary>It is not disposed, because that would hand its stack to the next script.</summary>
-    private readonly LuaState _state = LuaState.Create();
-    private readonly Dictionary<string, LuaValue> _globals = [];
-    private int _callbacks;
+    private readonly LuaTable _globals = BaseFunctions.All.Copy();
 
     public static Sandbox Current => _current!;
 
-    public ScriptBudget Budget => budget;
+    public ScriptBudget Budget { get; } = budget;
 
     public ScriptCalls Calls => calls;
 
-    public Random Random { get; set; } = Random.Shared;
+    public CallStack Stack { get; } = new(budget);
 
-    /// <inheritdoc cref="InstructionHook.DiscardsResults"/>
-    public bool DiscardsResults => Hook.DiscardsResults;
+    public LuaTable StringMetatable { get; } = new(0, 1) { IsReadOnly = true };
 
-    private InstructionHook Hook => field ??= new InstructionHook(_state, budget);
+    /// <summary>The state of <c>math.random</c>.</summary>
+    public long RandomState { get; set; } = Random.Shared.NextInt64();
 
-    /// <summary>An error at the current line, which the script can catch.</summary>
-    public static ScriptError Error(string message) => new($"user_script:{Current.Hook.Line}: {Shorten(message)}");
+    /// <inheritdoc cref="CallStack.DiscardsResults"/>
+    public bool DiscardsResults => Stack.DiscardsResults;
+
+    /// <summary>An error that the script can catch. By default it names the line that has called the running library function.</summary>
+    public static ScriptError Error(string message, int level = 1)
+    {
+        LuaText.Reserve(message.Length);
+        var position = Current.Stack.FrameAt(level) is { } frame ? $"user_script:{frame.Instruction.Line}: " : "";
+        return new(position + message);
+    }
+
+    /// <inheritdoc cref="CallStack.Hold"/>
+    public static T Hold<T>(T unfinished)
+        where T : class
+    {
+        Current.Stack.Hold(unfinished);
+        return unfinished;
+    }
 
     /// <summary>Returns the script's result or error. Throws if the writes must not be committed.</summary>
     public Reply Run(Script script, CommandCall call)
     {
         _current = this;
+        Budget.Measure = () => MeasureValues() + calls.MeasureStore();
         try
         {
-            var keys = call.Index(2);
-            _globals["KEYS"] = LuaReplies.ToTable(call.From(3)[..keys]);
-            _globals["ARGV"] = LuaReplies.ToTable(call.From(3 + keys));
-            _globals["_G"] = _state.Environment;
-            _state.Environment.Metatable = GlobalsMetatable;
-            Call(SetMetatableOfType, "", StringMetatable);
-            Hook.Attach();
-            return TryCall(new LuaClosure(_state, script.Code), [], out var results)
-                ? LuaReplies.ToReply(results.FirstOrDefault())
-                : Reply.Error($"{Describe(results[0])} script: {script.Hash}, on @user_script:{Hook.Line}.");
+            FillGlobals(call);
+            var result = Call(new Closure(script.Code, [new Upvalue([_globals], 0)])).FirstOrDefault();
+            Hold(new Upvalue([result], 0));
+            return LuaReplies.ToReply(result);
+        }
+        catch (ScriptError error)
+        {
+            return Reply.Error($"{Describe(error.Value)} script: {script.Hash}, on @user_script:{error.Line}.");
         }
         catch (OutOfMemoryException)
         {
@@ -91,49 +91,37 @@ internal sealed class Sandbox(ScriptBudget budget, ScriptCalls calls)
         }
         finally
         {
-            _current = null;
-            Hook.Detach();
+            // The budget lives until the commit, and must not keep the values alive.
+            (_current, Budget.Measure) = (null, null);
         }
     }
 
-    public LuaValue[] Call(LuaValue function, params ReadOnlySpan<LuaValue> arguments)
-    {
-        try
-        {
-            budget.Step();
-            return ++_callbacks > MaximumCallbacks
-                ? throw budget.Exceed($"depth ({MaximumCallbacks} nested calls from library functions)")
-                : _state.CallAsync(function, arguments).GetAwaiter().GetResult();
-        }
-        finally
-        {
-            _callbacks--;
-        }
-    }
+    /// <inheritdoc cref="CallStack.Call"/>
+    public LuaValue[] Call(LuaValue function, params LuaValue[] arguments) => Stack.Call(function, arguments);
 
     /// <summary>Calls a function and catches its error, which becomes the only result. An exceeded limit is never caught.</summary>
-    public bool TryCall(LuaValue function, ReadOnlySpan<LuaValue> arguments, out LuaValue[] results)
+    public bool TryCall(LuaValue function, LuaValue[] arguments, out LuaValue[] results)
     {
-        var top = _state.Stack.Count;
         try
         {
             results = Call(function, arguments);
             return true;
         }
-        catch (Exception exception)
+        catch (ScriptError error)
         {
-            if (exception.GetBaseException() is OutOfMemoryException)
-            {
-                budget.Fail(exception.GetBaseException());
-            }
-
-            var message = exception is LuaRuntimeException { InnerException: null } fault ? fault.ErrorObject : exception.Message;
-            results = [exception is ScriptError ? message : Error($"{message}").ErrorObject];
+            results = [error.Value];
+            return false;
         }
+    }
 
-        budget.Check();
-        Unwind(top);
-        return false;
+    /// <summary>The bytes of all values that the script can reach.</summary>
+    private long MeasureValues()
+    {
+        var census = new MemoryCensus();
+        census.Add(_globals);
+        census.Add(StringMetatable);
+        Stack.AddTo(census);
+        return census.Complete();
     }
 
     private static string Describe(LuaValue error) =>
@@ -141,22 +129,27 @@ internal sealed class Sandbox(ScriptBudget budget, ScriptCalls calls)
 
     private static string Shorten(string message) => message[..Math.Min(message.Length, LongestError)];
 
-    /// <summary>
-    /// After an error, closures may still refer to variables in the abandoned part of the stack. The return from a function at the same
-    /// height makes the interpreter move these variables into the closures.
-    /// </summary>
-    private void Unwind(int top)
+    private void FillGlobals(CommandCall call)
     {
-        var line = Hook.Line;
-        _state.RunAsync(new LuaClosure(_state, EmptyFunction, _state.Environment), _state.Stack.Count - top).GetAwaiter().GetResult();
-        Hook.Line = line;
-    }
+        foreach (var (name, library) in Libraries)
+        {
+            _globals[name] = library.Copy();
+        }
 
-    private LuaValue FindGlobal(string name) =>
-        _globals.TryGetValue(name, out var value) || BaseFunctions.All.TryGetValue(name, out value) ? value
-        : Libraries.TryGetValue(name, out var library) ? _globals[name] = library.Copy()
-        : throw Error($"Script attempted to access nonexistent global variable '{name}'");
+        var keys = call.Index(2);
+        _globals["KEYS"] = LuaReplies.ToTable(call.From(3)[..keys]);
+        _globals["ARGV"] = LuaReplies.ToTable(call.From(3 + keys));
+        _globals["_G"] = _globals;
+        _globals.Metatable = GlobalsMetatable.Copy();
+        _globals.IsReadOnly = _globals.Metatable.IsReadOnly = true;
+        StringMetatable["__index"] = _globals["string"];
+    }
 }
 
 /// <summary>An error that a script can catch. Its value is complete: no position is added.</summary>
-internal sealed class ScriptError(LuaValue value) : LuaRuntimeException(null, value, level: 0);
+internal sealed class ScriptError(LuaValue value) : Exception
+{
+    public LuaValue Value => value;
+
+    public int Line { get; } = Sandbox.Current.Stack.Line;
+}

@@ -1,8 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
 using DistCache.Redis.Protocol;
-using Lua;
-using Lua.Runtime;
 
 namespace DistCache.Redis.Scripts;
 
@@ -12,7 +10,7 @@ namespace DistCache.Redis.Scripts;
 /// <param name="SizeBytes">An upper estimate of the memory that the byte code takes.</param>
 /// <param name="IsReadOnly">The first line has the flag <c>no-writes</c>.</param>
 /// <param name="SetsSession">Versions 6 to 8 of Microsoft's Redis cache write their entries with this script.</param>
-internal sealed record Script(string Hash, Prototype Code, long SizeBytes, bool IsReadOnly, bool SetsSession)
+internal sealed record Script(string Hash, FunctionCode Code, long SizeBytes, bool IsReadOnly, bool SetsSession)
 {
     /// <summary>The compiler cannot be interrupted, and takes quadratic time for some sources.</summary>
     public const int MaximumSourceBytes = 128 << 10;
@@ -39,12 +37,9 @@ internal sealed record Script(string Hash, Prototype Code, long SizeBytes, bool 
         var setsSession = IsSessionScript(source);
         try
         {
-            var state = LuaState.Create();
-            var before = GC.GetAllocatedBytesForCurrentThread();
-
-            // The overload for characters never takes the source as byte code, which the interpreter would run unchecked.
-            var code = state.Load(text.AsSpan(header.Length), "user_script").Proto;
-            return new Script(HashOf(source), code, GC.GetAllocatedBytesForCurrentThread() - before, isReadOnly, setsSession);
+            var hash = HashOf(source);
+            var (code, sizeBytes) = FunctionCode.Compile(text[header.Length..], hash);
+            return new Script(hash, code, sizeBytes, isReadOnly, setsSession);
         }
         catch (Exception exception)
         {

@@ -3,8 +3,9 @@ using DistCache.Redis.Protocol;
 namespace DistCache.Redis.Scripts;
 
 /// <summary>
-/// The time and memory of one run of a script. Memory is what the script's thread allocates, garbage included. A run that needs more than
-/// a little is <i>heavy</i>. Heavy runs take turns, so many of them together need little more memory and processor time than one.
+/// The time and memory of one run of a script. Its memory is estimated from above, as what it held at the last measurement plus what its
+/// thread has allocated since. Only a measurement can exceed the limit. A run that needs more than a little is <i>heavy</i>. Heavy runs
+/// take turns, so many of them together need little more memory and processor time than one.
 /// </summary>
 internal sealed class ScriptBudget : IDisposable
 {
@@ -16,6 +17,9 @@ internal sealed class ScriptBudget : IDisposable
     /// <summary><c>SCRIPT KILL</c> spares younger runs, which are the ordinary scripts of other clients.</summary>
     private const int SlowMilliseconds = 1_000;
 
+    /// <summary>The estimate may grow by half between two measurements, and at least by this much.</summary>
+    private const long SmallestGrowthBytes = 128 << 10;
+
     private const int StepsPerCheck = 16;
 
     /// <summary>A run that waits checks this often whether it has to end.</summary>
@@ -26,6 +30,9 @@ internal sealed class ScriptBudget : IDisposable
     private readonly long _startedAt = Environment.TickCount64;
     private long _countedUpTo = GC.GetAllocatedBytesForCurrentThread();
     private long _bytes;
+    private long _keptBytes;
+    private long _allocatedBytes;
+    private long _measuresAtBytes = SmallestGrowthBytes;
     private long _steps;
     private bool _isHeavy;
     private bool _isInCommand;
@@ -36,6 +43,9 @@ internal sealed class ScriptBudget : IDisposable
 
     /// <summary>The run's part of the memory that all commands share.</summary>
     public CommandMemory Memory { get; set; } = CommandMemory.Unlimited;
+
+    /// <summary>Finds the bytes that the run holds. Without it, garbage counts too.</summary>
+    public Func<long>? Measure { get; set; }
 
     public long UsedBytes => _bytes;
 
@@ -59,9 +69,9 @@ internal sealed class ScriptBudget : IDisposable
     {
         CheckTime();
         CountAllocations();
-        if (_bytes + plannedBytes > MaximumBytes)
+        if (_bytes + plannedBytes > _measuresAtBytes)
         {
-            throw Exceed($"memory ({MaximumBytes >> 20} MiB)");
+            ForgetGarbage(plannedBytes);
         }
 
         while (!_isHeavy && (_bytes + plannedBytes > LightBytes || _steps > LightSteps))
@@ -77,11 +87,32 @@ internal sealed class ScriptBudget : IDisposable
         }
     }
 
-    /// <summary>Counts memory that a command has left behind.</summary>
+    /// <summary>Throws if the run has to end.</summary>
+    public void CheckTime()
+    {
+        if (Failure is not null || _isKilled)
+        {
+            throw Fail(new RedisException("ERR Script killed by user with SCRIPT KILL..."));
+        }
+
+        if (Environment.TickCount64 - _startedAt > MaximumMilliseconds)
+        {
+            throw Exceed($"time ({MaximumMilliseconds / 1_000} s)");
+        }
+    }
+
+    /// <summary>Counts memory that a command has left behind, until the next measurement.</summary>
     public void Charge(long bytes)
     {
         _bytes += bytes;
         Check();
+    }
+
+    /// <summary>Counts memory that stays until the run ends, and that <see cref="Measure"/> does not find.</summary>
+    public void Keep(long bytes)
+    {
+        Check(bytes);
+        _keptBytes += bytes;
     }
 
     /// <summary>Runs a command. Its garbage does not count, or a few commands on a large collection would use up the budget.</summary>
@@ -132,7 +163,7 @@ internal sealed class ScriptBudget : IDisposable
     private void ReleaseGarbage()
     {
         if (
-            _bytes > MaximumBytes / 4
+            Math.Max(_bytes, _allocatedBytes) > MaximumBytes / 4
             && GC.GetGCMemoryInfo() is var heap
             && heap.TotalAvailableMemoryBytes - heap.TotalCommittedBytes < 4 * MaximumBytes
         )
@@ -154,23 +185,23 @@ internal sealed class ScriptBudget : IDisposable
         }
     }
 
-    private void CheckTime()
+    private void ForgetGarbage(long plannedBytes)
     {
-        if (Failure is not null || _isKilled)
-        {
-            throw Fail(new RedisException("ERR Script killed by user with SCRIPT KILL..."));
-        }
+        _bytes = Measure?.Invoke() + _keptBytes ?? _bytes;
+        _countedUpTo = GC.GetAllocatedBytesForCurrentThread();
+        var neededBytes = _bytes + plannedBytes;
 
-        if (Environment.TickCount64 - _startedAt > MaximumMilliseconds)
-        {
-            throw Exceed($"time ({MaximumMilliseconds / 1_000} s)");
-        }
+        // The margin spares a run that is close to the limit a measurement at every step.
+        _measuresAtBytes =
+            neededBytes <= MaximumBytes
+                ? Math.Min(neededBytes + Math.Max(SmallestGrowthBytes, neededBytes / 2), MaximumBytes + LightBytes)
+                : throw Exceed($"memory ({MaximumBytes >> 20} MiB)");
     }
 
     private void CountAllocations()
     {
         var allocated = GC.GetAllocatedBytesForCurrentThread();
-        _bytes += _isInCommand ? 0 : allocated - _countedUpTo;
-        _countedUpTo = allocated;
+        var added = _isInCommand ? 0 : allocated - _countedUpTo;
+        (_bytes, _allocatedBytes, _countedUpTo) = (_bytes + added, _allocatedBytes + added, allocated);
     }
 }

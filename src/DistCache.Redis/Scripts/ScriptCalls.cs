@@ -1,6 +1,5 @@
 using DistCache.Redis.Commands;
 using DistCache.Redis.Protocol;
-using Lua;
 
 namespace DistCache.Redis.Scripts;
 
@@ -14,6 +13,9 @@ internal sealed class ScriptCalls(CommandCall caller, StagingStore store, Script
 
     /// <summary>The script has called <c>redis.setresp(3)</c>.</summary>
     public bool IsResp3 { get; set; }
+
+    /// <inheritdoc cref="StagingStore.Measure"/>
+    public long MeasureStore() => store.Measure();
 
     public Reply Run(ReadOnlySpan<LuaValue> values)
     {
@@ -51,8 +53,12 @@ internal sealed class ScriptCalls(CommandCall caller, StagingStore store, Script
         command.Name is "time" or "ping" or "echo" or "select" or "publish" or "pubsub" or "keys" or "scan" or "dbsize"
         || (command.HasKeys && command is { IsTransaction: false, IsExclusive: false, IsBlocking: false, IsScript: false });
 
+    private static long BytesOf(ReadOnlyMemory<byte>[] arguments) =>
+        arguments.Sum(static argument => (long)CommandMemory.ItemBytes + argument.Length);
+
     private Reply Postpone(Command command, ReadOnlyMemory<byte>[] arguments)
     {
+        budget.Keep(BytesOf(arguments));
         _messages.Add(new CommandCall(command, arguments, caller.Store, caller.Client));
         var kind = command.Name == "publish" ? ChannelKind.Plain : ChannelKind.Shard;
         return Reply.Of(budget.Wait(new ValueTask<long>(caller.Client.Port.Channels.CountReceiversAsync(kind, arguments[1]))));
@@ -60,6 +66,8 @@ internal sealed class ScriptCalls(CommandCall caller, StagingStore store, Script
 
     private Reply Run(Command command, ReadOnlyMemory<byte>[] arguments)
     {
+        store.CommandBytes = BytesOf(arguments);
+
         // The steps of a move depend on each other only through their replies.
         store.Repetition =
             command.Name is "lmove" or "rpoplpush" or "smove" ? Repetition.WithSameReply

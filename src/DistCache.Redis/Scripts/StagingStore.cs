@@ -11,8 +11,11 @@ namespace DistCache.Redis.Scripts;
 /// </summary>
 internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : RedisStore(new FrozenTime(target.Now))
 {
-    /// <summary>The memory for recording a key and for holding its lock.</summary>
-    private const int KeyBytes = 1_024;
+    /// <summary>The memory for recording a key.</summary>
+    private const int KeyBytes = 448;
+
+    /// <summary>Beyond this size, the commands of further keys are forgotten, so these keys cannot be repeated after a conflict.</summary>
+    private const int MaximumRepeatableBytes = 8 << 20;
 
     private const int ValidationsAtOnce = 64;
 
@@ -27,6 +30,9 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
 
     public Repetition Repetition { get; set; }
 
+    /// <summary>The memory of the running command's arguments.</summary>
+    public long CommandBytes { get; set; }
+
     /// <summary>The entry after a write that is not stored yet.</summary>
     public static RedisEntry Change(RedisEntry held, RedisValue? value, Lifetime? lifetime, ulong version) =>
         value is null or { IsEmpty: true } || lifetime?.Remaining.Left <= 0
@@ -35,6 +41,20 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
             {
                 EndsAt = lifetime?.EndsAt ?? held.EndsAt,
             };
+
+    /// <summary>The bytes that are kept for the commit.</summary>
+    public long Measure()
+    {
+        var (entryBytes, commandBytes) = (0L, 0L);
+        foreach (var staged in _keys.Values)
+        {
+            staged.Commands = commandBytes + staged.Commands?.SizeBytes > MaximumRepeatableBytes ? null : staged.Commands;
+            commandBytes += staged.Commands?.SizeBytes ?? 0;
+            entryBytes += KeyBytes + staged.Key.Length + staged.ValueBytes;
+        }
+
+        return entryBytes + commandBytes;
+    }
 
     /// <inheritdoc/>
     public override ValueTask<Reply> InspectAsync(ReadOnlyMemory<byte> key, Func<RedisEntry, Reply> function, bool isUse = true) =>
@@ -79,7 +99,10 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
             Write(key, update.Value, update.Lifetime);
         }
 
-        if (Repetition != Repetition.Never && commands?.TryAdd(function, Repetition == Repetition.WithAnyReply ? null : reply) == true)
+        if (
+            Repetition != Repetition.Never
+            && commands?.TryAdd(function, Repetition == Repetition.WithAnyReply ? null : reply, CommandBytes) == true
+        )
         {
             _keys[key].Commands = commands;
         }
@@ -227,7 +250,18 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
         /// <summary>The number of the script's first write to this key.</summary>
         public ulong? FirstWrite { get; set; }
 
-        public RedisEntry Entry { get; set; }
+        public RedisEntry Entry
+        {
+            get;
+            set
+            {
+                ValueBytes = Math.Max(value.Value?.ToBytes().Length ?? 0, ReferenceEquals(value.Value, field.Value) ? ValueBytes : 0);
+                field = value;
+            }
+        }
+
+        /// <summary>The largest size of the present value. A collection that shrinks keeps its buffer.</summary>
+        public long ValueBytes { get; private set; }
 
         /// <summary>The expiration that the script has set; null to keep the stored one.</summary>
         public Lifetime? Lifetime { get; set; }

@@ -84,9 +84,14 @@ internal sealed class ClonedLibrary : IDisposable
     /// An application that takes the package from a local folder. It is unpacked in a folder of its own, so that nothing of it stays in the user's package cache. That
     /// cache has the packages that the library itself needs, because these tests were built with them.
     /// </summary>
-    public ReadmeSample ReferToPackages(params string[] names) =>
+    public ReadmeSample ReferToPackages(params string[] names) => ReferToPackages([.. names.Select(name => (name, _version))]);
+
+    /// <inheritdoc cref="ReferToPackages(string[])"/>
+    public ReadmeSample ReferToPackages(params (string Name, string Version)[] packages) =>
         new(
-            string.Concat(names.Select(name => $"""<PackageReference Include="{name}" Version="{_version}" />""")),
+            string.Concat(
+                packages.Select(static package => $"""<PackageReference Include="{package.Name}" Version="{package.Version}" />""")
+            ),
             $"-p:RestoreSources={Feed}",
             $"-p:RestorePackagesPath={Path.Combine(_folder.FullName, "packages")}",
             $"-p:RestoreFallbackFolders={DotNet.PackageCache}"

@@ -72,6 +72,24 @@ internal sealed class PackageTests
         }
         """;
 
+    /// <summary>Prints the result of a script in NLua, and of one on the Redis port.</summary>
+    private const string NLuaProgram = """
+        using System.Net.Sockets;
+        using NLua;
+
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddDistCache(_ => { });
+        builder.Services.AddDistCacheRedisPort($"127.0.0.1:{args[0]}");
+        using var host = builder.Build();
+        await host.StartAsync();
+
+        using var lua = new Lua();
+        using var client = new TcpClient("127.0.0.1", int.Parse(args[0]));
+        client.GetStream().Write("EVAL return(8) 0\r\n"u8);
+        Console.WriteLine($"{lua.DoString("return 7")[0]} {new StreamReader(client.GetStream()).ReadLine()}");
+        await host.StopAsync();
+        """;
+
     private readonly ClonedLibrary _library = new();
     private readonly List<SampleInstance> _instances = [];
 
@@ -122,6 +140,16 @@ internal sealed class PackageTests
     {
         await _library.PackAsync("DistCache.Redis");
         Assert.That(_library.ReadDependencies("DistCache.Redis"), Does.Contain($"DistCache [{_library.Version}]"));
+    }
+
+    [Test]
+    public async Task RedisPackage_BesideNLua_CompilesAndRunsScriptsInBoth()
+    {
+        await _library.PackAsync("DistCache.Redis");
+        using var sample = _library.ReferToPackages(("DistCache.Redis", _library.Version), ("NLua", "1.7.9"));
+        await sample.BuildAsync(NLuaProgram);
+        var result = await ChildProcess.RunAsync(Programs.DotNet, [sample.Assembly, $"{FreePorts.Take()}"]);
+        Assert.That(result.EnsureSuccess().Output, Is.EqualTo("7 :8\n"));
     }
 
     /// <summary>They use only the public API, so any later version of the core will do (docs/decisions/0022).</summary>

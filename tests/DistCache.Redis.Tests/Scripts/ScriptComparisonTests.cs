@@ -23,19 +23,24 @@ internal sealed class ScriptComparisonTests
         ["EVAL", "return 1", "x"],
         ["EVAL", "local a = 1\r\n\r\nerror('third')", "0"],
         ["EVAL", "#!lua flags=no-writes\nreturn redis.call('set', 'a', 1)", "0"],
+        ["EVAL", "local t = {'a\\\r\nb', [[\nc\r\n]]} -- it's\nt[3] = 0xA\nt.x = 1 return t", "0"],
+        ["EVAL", "local function f()\nerror('caller', 2)\nend\nf()", "0"],
         ["EVAL", "#!lua flags=other\nreturn 1", "0"],
         ["EVAL_RO", "return redis.call('del', KEYS[1])", "1", "a"],
     ];
 
     [Test]
-    public async Task Scripts_OfManyKinds_ReplyAndWriteAsInRedis([Values("2", "3")] string protocol)
+    public async Task Scripts_OfManyKinds_ReplyAndWriteAsInRedis(
+        [Values("2", "3")] string protocol,
+        [Values("same-as-redis.txt", "language-as-in-redis.txt")] string file
+    )
     {
         await using var server = await RedisServer.StartAsync();
         await using var nodes = await RedisNodes.StartAsync(1);
         using var theirs = await PlainClient.ConnectAsync(server.Port);
         using var ours = await nodes.ConnectAsync();
         await Task.WhenAll(theirs.AskAsync("HELLO", protocol), ours.AskAsync("HELLO", protocol));
-        var lines = await File.ReadAllLinesAsync(Path.Combine(AppContext.BaseDirectory, "Scripts/same-as-redis.txt"));
+        var lines = await File.ReadAllLinesAsync(Path.Combine(AppContext.BaseDirectory, "Scripts", file));
 
         using var all = Assert.EnterMultipleScope();
         foreach (var line in lines.Where(static line => line is not ([] or ['-', '-', ..])))

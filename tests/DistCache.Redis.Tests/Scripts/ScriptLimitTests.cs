@@ -42,10 +42,27 @@ internal sealed class ScriptLimitTests
     [TestCase(Megabyte + "while true do redis.call('publish', 'channel', s) end")]
     [TestCase("local t = {} for i = 1, 60 do t = {t, t} end return t")]
     [TestCase("return cjson.decode('[' .. ('[],'):rep(2e6) .. '1]')")]
+    [TestCase(@"return cmsgpack.unpack('\221\0\64\0\0' .. ('\144'):rep(2 ^ 22))")]
+    [TestCase(Megabyte + "for i = 1, 15 do s = {s, s} end return cmsgpack.pack(s)")]
+    [TestCase(Megabyte + "local t = {} for i = 1, 999 do t[i] = s end return struct.pack(('s'):rep(999), unpack(t))")]
+    [TestCase(Megabyte + "local t = {} for i = 1, 999 do t[i] = s end return t")]
+    [TestCase(Megabyte + "local t = {} for i = 1, 999 do t[i] = s end redis.call('del', unpack(t))")]
+    [TestCase(Megabyte + "local t = {} for i = 1, 999 do t[i] = (s .. i):gmatch('.') end")]
+    [TestCase(Megabyte + "local f for i = 1, 999 do local g, x = f, s .. i f = function() return g, x end end")]
+    [TestCase(Megabyte + "local t for i = 1, 999 do t = setmetatable({}, {t, s .. i}) end")]
+    [TestCase(Megabyte + "local function f(...) f(s .. 1) end f()")]
+    [TestCase(Megabyte + "s = s .. 'y' local function f() s:gsub('y', f) end f()")]
+    [TestCase("local s = ('x'):rep(4000) for i = 1, 1e9 do redis.call('get', s .. i) end")]
+    [TestCase(Megabyte + "return s:rep(9):match(('('):rep(30) .. '.*' .. (')'):rep(30))")]
     public async Task Script_AllocatingGigabytes_GetsAnError(string source) => Assert.That(await RunAsync(source), Does.Match(MemoryError));
 
+    [TestCase(Megabyte + "s = s:rep(8) for i = 1, 30 do local copy = s .. i end")]
+    [TestCase(Megabyte + "local function f(n, x) x = s .. n x = nil if n > 0 then f(n - 1, s .. n) end end f(150)")]
+    public async Task Script_MakingMoreGarbageThanTheHeapHolds_StaysWithinTheHeap(string source) =>
+        Assert.That(await AskAsync("EVAL", $"{source} return 1", "0"), Does.Match("^:1$|limit of time"));
+
     [TestCase("local function f() return 1 + f() end f()")]
-    [TestCase("local function f(...) return f(1, ...) end f(unpack({}, 1, 7900))")]
+    [TestCase("local function f(...) return f(1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, ...) end f(unpack({}, 1, 7900))")]
     [TestCase("local function f() pcall(f) pcall(f) end f()")]
     [TestCase("local function f() xpcall(f, f) end f()")]
     [TestCase("local function f() ('x'):gsub('.', f) end f()")]
@@ -78,7 +95,7 @@ internal sealed class ScriptLimitTests
     ) => Assert.That(await AskAsync("EVAL", $"return {name}", "0"), Does.Contain($"nonexistent global variable '{name}'"));
 
     [Test]
-    public async Task Metamethod_WithManyParametersAndDots_DoesNotCorruptTheProcess(
+    public async Task Metamethod_WithManyParametersAndDots_Runs(
         [Values("t.x = 1", "return t.x", "return t + 1", "return -t", "return t < t", "return t .. 'x'", "for _ in f do break end")]
             string use
     )
@@ -90,7 +107,7 @@ internal sealed class ScriptLimitTests
             {{use}}
             """;
 
-        Assert.That(await AskAsync("EVAL", source, "0"), Does.StartWith("-ERR"));
+        Assert.That(await AskAsync("EVAL", source, "0"), Does.Not.StartWith("-"));
     }
 
     [Test]
@@ -152,7 +169,7 @@ internal sealed class ScriptLimitTests
             );
         }
 
-        Assert.That((await client.AskAsync("EXEC"))[^200..], Does.Contain("the unsent replies exceed"));
+        Assert.That((await client.AskAsync("EXEC"))[^200..], Does.Match("the unsent replies exceed|does not fit into"));
     }
 
     [Test]

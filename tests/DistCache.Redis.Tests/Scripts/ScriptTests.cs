@@ -112,6 +112,16 @@ internal sealed class ScriptTests
     }
 
     [Test]
+    public async Task Script_WithTheLua52ThatRelease03Accepted_StillRuns()
+    {
+        const string Source =
+            "local t = {} for i = 1, 3 do if i == 2 then goto skip end t[#t + 1] = i ::skip:: end return {table.unpack(t)}";
+        using var client = await _nodes.ConnectAsync();
+
+        Assert.That(await client.AskAsync("EVAL", Source, "0"), Is.EqualTo("*[:1, :3]"));
+    }
+
+    [Test]
     public async Task Script_LoadedOnAnotherNode_FailsWithNoScript()
     {
         using var first = await _nodes.ConnectAsync(0);

@@ -1,11 +1,11 @@
-using Lua;
-using Lua.Standard;
-
 namespace DistCache.Redis.Scripts;
 
 /// <summary>The global functions.</summary>
 internal static class BaseFunctions
 {
+    /// <summary>Redis runs out of stack after about this many calls of a failing error handler.</summary>
+    private const int HandlerAttempts = 200;
+
     public static readonly Library All = new()
     {
         { "_VERSION", "Lua 5.1" },
@@ -16,40 +16,66 @@ internal static class BaseFunctions
         { "select", Select },
         { "tonumber", ToNumber },
         { "tostring", ToText },
-        { "type", static call => call.Any(0).TypeToString() },
+        { "type", static call => call.Any(0).TypeName },
         { "unpack", TableFunctions.Unpack },
         { "rawequal", static call => call.Any(0) == call.Any(1) },
-        { "rawget", static call => call.Table(0).TryGetValue(call.Any(1), out var value) ? value : LuaValue.Nil },
-        // These functions of the interpreter allocate little and behave as in Lua 5.1.
-        { "rawset", new LuaFunction("rawset", BasicLibrary.Instance.RawSet) },
-        { "next", new LuaFunction("next", BasicLibrary.Instance.Next) },
-        { "getmetatable", new LuaFunction("getmetatable", BasicLibrary.Instance.GetMetatable) },
-        { "setmetatable", new LuaFunction("setmetatable", BasicLibrary.Instance.SetMetatable) },
-        // The interpreter's versions call __pairs and __ipairs, through which they could recurse without any limit.
+        { "rawget", static call => call.Table(0)[call.Any(1)] },
+        { "rawset", SetRaw },
+        { "next", Next },
+        { "getmetatable", static call => GetMetatable(call.Any(0)) },
+        { "setmetatable", SetMetatable },
         { "pairs", Pairs },
         { "ipairs", IndexedPairs },
     };
 
-    private static readonly LuaFunction NextItem = new("ipairs", static (context, _) =>
-    {
-        var index = context.GetArgument<double>(1) + 1;
-        return new(
-            context.GetArgument<LuaTable>(0).TryGetValue(index, out var item) ? context.Return(index, item) : context.Return(LuaValue.Nil)
-        );
-    });
+    private static readonly LibraryFunction NextPair = new(Next);
 
-    private static LuaValue[] Pairs(LibraryCall call) => [All["next"], call.Table(0), LuaValue.Nil];
+    private static readonly LibraryFunction NextItem = new(static call =>
+        call.Integer(1) + 1 is var index && call.Table(0)[index] is { IsNil: false } item ? [index, item] : []
+    );
+
+    private static LuaValue SetRaw(LibraryCall call)
+    {
+        call.Table(0)[call.Any(1)] = call.Any(2);
+        return call[0];
+    }
+
+    private static LuaValue[] Next(LibraryCall call) => call.Table(0).Next(call[1]) is var (key, value) ? [key, value] : [LuaValue.Nil];
+
+    private static LuaValue GetMetatable(LuaValue value) =>
+        Operators.Metamethod(value, "__metatable") is { IsNil: false } shown ? shown : Operators.MetatableOf(value) ?? LuaValue.Nil;
+
+    private static LuaValue SetMetatable(LibraryCall call)
+    {
+        var table = call.Table(0);
+        if (call.Count < 2 || call[1].Reference is not (null or LuaTable))
+        {
+            throw call.Bad(1, "nil or table expected");
+        }
+
+        Operators.Writable(table).Metatable = Operators.Metamethod(table, "__metatable").IsNil
+            ? call[1].Reference as LuaTable
+            : throw Sandbox.Error("cannot change a protected metatable");
+        return table;
+    }
+
+    private static LuaValue[] Pairs(LibraryCall call) => [NextPair, call.Table(0), LuaValue.Nil];
 
     private static LuaValue[] IndexedPairs(LibraryCall call) => [NextItem, call.Table(0), 0];
 
-    private static ScriptError AssertionError(LibraryCall call) => Sandbox.Error(call.Has(1) ? call.Text(1) : "assertion failed!");
+    private static ScriptError AssertionError(LibraryCall call) =>
+        Sandbox.Error(call.Has(1) ? LuaText.BeforeZero(call.Text(1)) : "assertion failed!");
 
     private static LuaValue Raise(LibraryCall call) =>
-        throw (call.Integer(1, 1) > 0 && LuaText.Of(call[0]) is { } message ? Sandbox.Error(message) : new ScriptError(call[0]));
+        throw (
+            call.Integer(1, 1) is > 0 and var level && LuaText.Of(call[0]) is { } message
+                ? Sandbox.Error(message, level)
+                : new ScriptError(call[0])
+        );
 
     /// <summary>As in Redis, an error table is returned as its message.</summary>
     private static LuaValue[] CallProtected(LibraryCall call) =>
-        Sandbox.Current.TryCall(call.Any(0), call.Values[1..], out var results)
+        Sandbox.Current.TryCall(call.Any(0), [.. call.Values[1..]], out var results)
             ? [true, .. results]
             : [false, LuaReplies.ErrorOf(results[0]) ?? results[0]];
 
@@ -61,13 +87,21 @@ internal static class BaseFunctions
             return [true, .. results];
         }
 
-        Sandbox.Current.TryCall(handler, results, out var handled);
-        return [false, handled.FirstOrDefault()];
+        // An error of the handler goes to the handler again.
+        for (var i = 0; i < HandlerAttempts && handler.Reference is LuaFunction; i++)
+        {
+            if (Sandbox.Current.TryCall(handler, results, out results))
+            {
+                return [false, results.FirstOrDefault()];
+            }
+        }
+
+        return [false, "error in error handling"];
     }
 
     private static LuaValue[] Select(LibraryCall call)
     {
-        if (call[0] == "#")
+        if (call[0].Reference is string and ['#', ..])
         {
             return [call.Count - 1];
         }
@@ -81,13 +115,12 @@ internal static class BaseFunctions
         call.Integer(1, 10) switch
         {
             10 => LuaText.ToNumber(call.Any(0)),
-            16 when call.Text(0) is ['0', 'x' or 'X', ..] => LuaText.ToNumber(call[0]),
-            >= 2 and <= 36 and var radix => LuaText.ToNumber(call.Text(0).AsSpan().Trim(), radix),
+            >= 2 and <= 36 and var radix => LuaText.ToNumber(call.Text(0), radix),
             _ => throw call.Bad(1, "base out of range"),
         } ?? LuaValue.Nil;
 
     private static LuaValue ToText(LibraryCall call) =>
         call.Any(0).TryRead<LuaTable>(out var table) && table.Metatable?["__tostring"] is { Type: not LuaValueType.Nil } convert
             ? Sandbox.Current.Call(convert, table).FirstOrDefault()
-            : LuaText.Of(call[0]) ?? call[0].ToString();
+            : call[0].ToString();
 }

@@ -1,7 +1,6 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.RegularExpressions;
-using Lua;
 
 namespace DistCache.Redis.Scripts;
 
@@ -11,12 +10,10 @@ internal static partial class JsonFunctions
     /// <summary>A longer array must be at least half full.</summary>
     private const int LongestSparseArray = 10;
 
-    private static readonly LuaValue Null = new(new JsonNull());
-
     public static readonly Library All = new()
     {
-        { "null", Null },
-        { "encode", static call => Write(new StringBuilder(), call.Any(0), depth: 1).ToString() },
+        { "null", LuaValue.JsonNull },
+        { "encode", static call => Write(LuaText.NewBuilder(), call.Any(0), depth: 1).ToString() },
         { "decode", Decode },
     };
 
@@ -29,12 +26,12 @@ internal static partial class JsonFunctions
         {
             LuaValueType.Nil or LuaValueType.UserData => output.Add("null"),
             LuaValueType.Boolean => output.Add(value.ToString()),
-            LuaValueType.Number when double.IsFinite(value.Read<double>()) => output.Add(LuaText.Of(value)),
+            LuaValueType.Number when double.IsFinite(value.Number) => output.Add(LuaText.Of(value)),
             LuaValueType.Number => throw Sandbox.Error("Cannot serialise number: must not be NaN or Inf"),
             LuaValueType.String => WriteString(output, value.Read<string>()),
             LuaValueType.Table when depth > Sandbox.MaximumDepth => throw Sandbox.Error($"Cannot serialise, excessive nesting ({depth})"),
             LuaValueType.Table => WriteTable(output, value.Read<LuaTable>(), depth + 1),
-            _ => throw Sandbox.Error($"Cannot serialise {value.TypeToString()}: type not supported"),
+            _ => throw Sandbox.Error($"Cannot serialise {value.TypeName}: type not supported"),
         };
 
     private static StringBuilder WriteString(StringBuilder output, string text)
@@ -67,10 +64,10 @@ internal static partial class JsonFunctions
         }
 
         var start = output.Add("{").Length;
-        for (var key = LuaValue.Nil; table.TryGetNext(key, out var pair); key = pair.Key)
+        foreach (var pair in table.Pairs)
         {
             var name = LuaText.Of(pair.Key)
-                ?? throw Sandbox.Error($"Cannot serialise {pair.Key.TypeToString()}: table key must be a number or string");
+                ?? throw Sandbox.Error($"Cannot serialise {pair.Key.TypeName}: table key must be a number or string");
             Write(WriteString(output.Add(output.Length > start ? "," : ""), name).Add(":"), pair.Value, depth);
         }
 
@@ -81,7 +78,7 @@ internal static partial class JsonFunctions
     private static int ArrayLengthOf(LuaTable table)
     {
         var (highest, count) = (0.0, 0);
-        for (var key = LuaValue.Nil; table.TryGetNext(key, out var pair); key = pair.Key)
+        foreach (var pair in table.Pairs)
         {
             var index = TableFunctions.IndexOf(pair.Key);
             if (index < 1 || !double.IsInteger(index))
@@ -100,12 +97,19 @@ internal static partial class JsonFunctions
     private static LuaValue Decode(LibraryCall call)
     {
         var reader = new Utf8JsonReader(LuaText.ToBytes(call.Text(0)).Span, new JsonReaderOptions { MaxDepth = Sandbox.MaximumDepth });
-        reader.Read();
-        var value = Read(ref reader);
+        try
+        {
+            reader.Read();
+            var value = Read(ref reader);
 
-        // The reader throws if anything follows the value.
-        reader.Read();
-        return value;
+            // The reader throws if anything follows the value.
+            reader.Read();
+            return value;
+        }
+        catch (JsonException exception)
+        {
+            throw Sandbox.Error(exception.Message);
+        }
     }
 
     private static LuaValue Read(ref Utf8JsonReader reader) =>
@@ -115,19 +119,19 @@ internal static partial class JsonFunctions
             JsonTokenType.String => ReadString(ref reader),
             JsonTokenType.Number => reader.GetDouble(),
             JsonTokenType.True or JsonTokenType.False => reader.GetBoolean(),
-            _ => Null,
+            _ => LuaValue.JsonNull,
         };
 
     private static LuaTable ReadTable(ref Utf8JsonReader reader)
     {
-        var table = new LuaTable(0, 0);
+        var table = Sandbox.Hold(new LuaTable());
         for (var i = 1; reader.Read() && reader.TokenType is not (JsonTokenType.EndArray or JsonTokenType.EndObject); i++)
         {
             Sandbox.Current.Budget.Step();
             LuaValue key = i;
             if (reader.TokenType == JsonTokenType.PropertyName)
             {
-                key = ReadString(ref reader);
+                key = Sandbox.Hold(ReadString(ref reader));
                 reader.Read();
             }
 
@@ -141,13 +145,18 @@ internal static partial class JsonFunctions
     private static string ReadString(ref Utf8JsonReader reader)
     {
         var text = LuaText.Of(reader.ValueSpan);
-        return reader.ValueIsEscaped
-            ? Escapes.Replace(text, static run => LuaText.Of(Encoding.UTF8.GetBytes(Regex.Unescape(run.Value))))
-            : text;
-    }
+        if (!reader.ValueIsEscaped)
+        {
+            return text;
+        }
 
-    private sealed class JsonNull : ILuaUserData
-    {
-        public LuaTable? Metatable { get; set; }
+        // Besides the text, the replacement needs its result and a list with an item for each escape.
+        const int LettersPerEscape = 48;
+        LuaText.Reserve((2L * text.Length) + ((long)LettersPerEscape * text.AsSpan().Count('\\')));
+        return Escapes.Replace(text, static escape =>
+            Regex.Unescape(escape.Value) is var letter && Rune.TryGetRuneAt(letter, 0, out _)
+                ? LuaText.Of(Encoding.UTF8.GetBytes(letter))
+                : throw Sandbox.Error($"Expected value but found invalid unicode escape code {escape.Value}")
+        );
     }
 }

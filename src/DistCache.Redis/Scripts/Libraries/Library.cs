@@ -1,27 +1,32 @@
-using Lua;
-
 namespace DistCache.Redis.Scripts;
 
-/// <summary>
-/// Functions and constants for scripts. The interpreter's own libraries are not used: they can be neither interrupted nor limited in
-/// memory, they treat strings as Unicode, and they follow Lua 5.2, where Redis has 5.1.
-/// </summary>
+/// <summary>Functions and constants for scripts. Each function counts its loops and its memory towards the script's budget.</summary>
 internal sealed class Library : Dictionary<string, LuaValue>
 {
     /// <summary>The most values that a function returns, as in Redis.</summary>
     public const int MaximumResults = 8_000;
 
-    /// <summary>A function with any number of results.</summary>
-    public static LuaFunction Function(string name, Func<LibraryCall, LuaValue[]> run) =>
-        new(name, (context, _) => new(context.Return(run(Begin(name, context)))));
+    private LuaTable? _template;
 
-    public void Add(string name, Func<LibraryCall, LuaValue[]> run) => Add(name, Function(name, run));
+    /// <summary>As in Lua, the error names the function as its caller does, and does not count the object of a method call.</summary>
+    public static ScriptError BadArgument(int index, string reason) =>
+        Sandbox.Error(
+            Sandbox.Current.Stack.FrameAt(1)?.Callee switch
+            {
+                { Kind: "method" } method when index == 0 => $"calling '{method.Name}' on bad self ({reason})",
+                { Kind: "method" } method => $"bad argument #{index} to '{method.Name}' ({reason})",
+                var callee => $"bad argument #{index + 1} to '{callee?.Name ?? "?"}' ({reason})",
+            }
+        );
 
-    public void Add(string name, Func<LibraryCall, LuaValue> run) =>
-        Add(name, new LuaFunction(name, (context, _) => new(context.Return(run(Begin(name, context))))));
+    public void Add(string name, Func<LibraryCall, LuaValue[]> run) => Add(name, new LibraryFunction(run));
+
+    public void Add(string name, Func<LibraryCall, LuaValue> run) => Add(name, new LibraryFunction(call => [run(call)]));
 
     /// <summary>A table for one run, so that no script can change what another script sees.</summary>
-    public LuaTable Copy()
+    public LuaTable Copy() => (_template ??= ToTable()).Copy();
+
+    private LuaTable ToTable()
     {
         var table = new LuaTable(0, Count);
         foreach (var (name, value) in this)
@@ -31,16 +36,10 @@ internal sealed class Library : Dictionary<string, LuaValue>
 
         return table;
     }
-
-    private static LibraryCall Begin(string name, LuaFunctionExecutionContext context)
-    {
-        Sandbox.Current.Budget.Check();
-        return new LibraryCall(name, context.Arguments);
-    }
 }
 
 /// <summary>The arguments of a library function, with the conversions and error messages of Lua 5.1.</summary>
-internal readonly ref struct LibraryCall(string name, ReadOnlySpan<LuaValue> values)
+internal readonly ref struct LibraryCall(ReadOnlySpan<LuaValue> values)
 {
     public ReadOnlySpan<LuaValue> Values { get; } = values;
 
@@ -62,8 +61,10 @@ internal readonly ref struct LibraryCall(string name, ReadOnlySpan<LuaValue> val
 
     public LuaTable Table(int index) => this[index].TryRead<LuaTable>(out var table) ? table : throw Expected(index, "table");
 
-    public ScriptError Bad(int index, string reason) => Sandbox.Error($"bad argument #{index + 1} to '{name}' ({reason})");
+    public LuaValue Function(int index) => this[index].Reference as LuaFunction ?? throw Expected(index, "function");
+
+    public ScriptError Bad(int index, string reason) => Library.BadArgument(index, reason);
 
     private ScriptError Expected(int index, string type) =>
-        Bad(index, $"{type} expected, got {(index < Count ? this[index].TypeToString() : "no value")}");
+        Bad(index, $"{type} expected, got {(index < Count ? this[index].TypeName : "no value")}");
 }

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using Lua;
 
 namespace DistCache.Redis.Scripts;
 
@@ -26,17 +25,20 @@ internal static class NumberFunctions
         { "tan", static call => Math.Tan(call.Number(0)) },
         { "tanh", static call => Math.Tanh(call.Number(0)) },
         { "ceil", static call => Math.Ceiling(call.Number(0)) },
-        { "deg", static call => double.RadiansToDegrees(call.Number(0)) },
-        { "rad", static call => double.DegreesToRadians(call.Number(0)) },
+        { "deg", static call => call.Number(0) / (Math.PI / 180) },
+        { "rad", static call => call.Number(0) * (Math.PI / 180) },
         { "atan2", static call => Math.Atan2(call.Number(0), call.Number(1)) },
         { "pow", static call => Math.Pow(call.Number(0), call.Number(1)) },
         { "fmod", static call => call.Number(0) % call.Number(1) },
         { "mod", static call => call.Number(0) % call.Number(1) },
-        { "modf", static call => [Math.Truncate(call.Number(0)), double.IsInfinity(call.Number(0)) ? 0 : call.Number(0) % 1] },
+        {
+            "modf",
+            static call => [Math.Truncate(call.Number(0)), double.IsInfinity(call.Number(0)) ? 0 / call.Number(0) : call.Number(0) % 1]
+        },
         { "ldexp", static call => Math.ScaleB(call.Number(0), call.Integer(1)) },
         { "frexp", static call => SplitExponent(call.Number(0)) },
-        { "max", static call => Fold(call, Math.Max) },
-        { "min", static call => Fold(call, Math.Min) },
+        { "max", static call => Fold(call, static (best, next) => next > best ? next : best) },
+        { "min", static call => Fold(call, static (best, next) => next < best ? next : best) },
         { "random", Draw },
         { "randomseed", Seed },
     };
@@ -54,7 +56,7 @@ internal static class NumberFunctions
         { "rol", static call => int.RotateLeft(ToBits(call.Number(0)), ToBits(call.Number(1))) },
         { "ror", static call => int.RotateRight(ToBits(call.Number(0)), ToBits(call.Number(1))) },
         { "bswap", static call => BinaryPrimitives.ReverseEndianness(ToBits(call.Number(0))) },
-        { "tohex", static call => ToHex(ToBits(call.Number(0)), Math.Clamp(call.Integer(1, 8), -8, 8)) },
+        { "tohex", static call => ToHex(ToBits(call.Number(0)), Math.Clamp(call.Count > 1 ? ToBits(call.Number(1)) : 8, -8, 8)) },
     };
 
     private static LuaValue[] SplitExponent(double number)
@@ -75,24 +77,28 @@ internal static class NumberFunctions
         return result;
     }
 
+    /// <summary>The generator is POSIX's <c>lrand48</c>, as in Redis.</summary>
     private static LuaValue Draw(LibraryCall call)
     {
-        if (call.Count == 0)
+        var state = Sandbox.Current.RandomState = ((Sandbox.Current.RandomState * 0x5DEECE66D) + 0xB) & 0xFFFF_FFFF_FFFF;
+        var fraction = (double)((state >> 17) % int.MaxValue) / int.MaxValue;
+        if (call.Count is 0 or > 2)
         {
-            return Sandbox.Current.Random.NextDouble();
+            return call.Count == 0 ? fraction : throw Sandbox.Error("wrong number of arguments");
         }
 
         var (low, high) = call.Count == 1 ? (1, call.Integer(0)) : (call.Integer(0), call.Integer(1));
-        return low <= high ? Sandbox.Current.Random.NextInt64(low, high + 1L) : throw call.Bad(call.Count - 1, "interval is empty");
+        return low <= high ? Math.Floor(fraction * (1.0 + high - low)) + low : throw call.Bad(call.Count - 1, "interval is empty");
     }
 
     private static LuaValue[] Seed(LibraryCall call)
     {
-        Sandbox.Current.Random = new Random(ToBits(call.Number(0)));
+        Sandbox.Current.RandomState = ((long)call.Number(0) << 16) | 0x330E;
         return [];
     }
 
-    private static int ToBits(double number) => unchecked((int)(long)Math.Round(number));
+    /// <summary>The addition rounds the number, and leaves it in the lowest bits of the sum.</summary>
+    private static int ToBits(double number) => (int)BitConverter.DoubleToInt64Bits(number + (3L << 51));
 
     private static string ToHex(int bits, int digits) => digits < 0 ? $"{bits:X8}"[^-digits..] : $"{bits:x8}"[^digits..];
 }

@@ -1,5 +1,3 @@
-using Lua;
-
 namespace DistCache.Redis.Scripts;
 
 /// <summary>
@@ -49,7 +47,11 @@ internal sealed class PatternMatch(string text, string pattern, bool isPlain = f
         return false;
     }
 
-    public LuaValue[] Captures(bool orWhole = true) => [.. Enumerable.Range(0, Math.Max(_captures.Count, orWhole ? 1 : 0)).Select(Capture)];
+    public LuaValue[] Captures(bool orWhole = true)
+    {
+        LuaText.Reserve(_captures.Sum(static capture => Math.Max(0L, capture.Length)));
+        return [.. Enumerable.Range(0, Math.Max(_captures.Count, orWhole ? 1 : 0)).Select(Capture)];
+    }
 
     public LuaValue Capture(int index)
     {
@@ -162,8 +164,8 @@ internal sealed class PatternMatch(string text, string pattern, bool isPlain = f
     }
 
     private int MatchCapture(int at, int index) =>
-        index >= 0 && index < _captures.Count && _captures[index] is (var start, >= 0 and var length)
-            ? MatchText(at, text.AsSpan(start, length))
+        index >= 0 && index < _captures.Count && _captures[index] is (var start, not Open and var length)
+            ? (length == Position ? NoMatch : MatchText(at, text.AsSpan(start, length)))
             : throw Sandbox.Error("invalid capture index");
 
     private int MatchText(int at, ReadOnlySpan<char> expected) => text.AsSpan(at).StartsWith(expected) ? at + expected.Length : NoMatch;

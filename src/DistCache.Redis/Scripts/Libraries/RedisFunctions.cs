@@ -1,5 +1,4 @@
 using DistCache.Redis.Protocol;
-using Lua;
 
 namespace DistCache.Redis.Scripts;
 
@@ -16,7 +15,7 @@ internal static class RedisFunctions
         { "setresp", SetProtocol },
         { "replicate_commands", static _ => true },
         // The text is dropped: it may contain keys and values, which never go into the application's log.
-        { "log", static _ => LuaValue.Nil },
+        { "log", static LuaValue[] (_) => [] },
         { "LOG_DEBUG", 0 },
         { "LOG_VERBOSE", 1 },
         { "LOG_NOTICE", 2 },

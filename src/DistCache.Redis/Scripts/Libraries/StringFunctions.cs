@@ -1,5 +1,4 @@
 using System.Text;
-using Lua;
 
 namespace DistCache.Redis.Scripts;
 
@@ -51,7 +50,7 @@ internal static class StringFunctions
         var first = call.Integer(1, 1);
         var slice = Slice(call.Text(0), first, call.Integer(2, first));
         return slice.Length < Library.MaximumResults
-            ? Array.ConvertAll(slice.ToArray(), static letter => new LuaValue(letter))
+            ? Array.ConvertAll(slice.ToArray(), static letter => (LuaValue)(double)letter)
             : throw Sandbox.Error("stack overflow (string slice too long)");
     }
 
@@ -70,8 +69,8 @@ internal static class StringFunctions
     private static LuaValue[] Find(LibraryCall call, bool withPositions)
     {
         var (text, pattern) = (call.Text(0), call.Text(1));
-        var isPlain = withPositions && (call[3].ToBoolean() || !pattern.AsSpan().ContainsAny("^$*+?.([%-"));
-        var match = new PatternMatch(text, pattern, isPlain);
+        var isPlain = withPositions && (call[3].ToBoolean() || !LuaText.BeforeZero(pattern).AsSpan().ContainsAny("^$*+?.([%-"));
+        var match = new PatternMatch(text, isPlain ? pattern : LuaText.BeforeZero(pattern), isPlain);
         return !match.TryFind(OffsetOf(text, call.Integer(2, 1))) ? [LuaValue.Nil]
             : withPositions ? [match.Start + 1, match.End, .. match.Captures(orWhole: false)]
             : match.Captures();
@@ -80,17 +79,23 @@ internal static class StringFunctions
     private static LuaValue Iterate(LibraryCall call)
     {
         // In gmatch a leading ^ is an ordinary character.
-        var match = new PatternMatch(call.Text(0), call.Text(1) is ['^', ..] ? $"%{call.Text(1)}" : call.Text(1));
-        return Library.Function("gmatch", _ => match.TryFind(match.Next) ? match.Captures() : [LuaValue.Nil]);
+        var (text, pattern) = (call.Text(0), LuaText.BeforeZero(call.Text(1) is ['^', ..] ? $"%{call.Text(1)}" : call.Text(1)));
+        var match = new PatternMatch(text, pattern);
+        return new LibraryFunction(_ => match.TryFind(match.Next) ? match.Captures() : [], text, pattern);
     }
 
     private static LuaValue[] Replace(LibraryCall call)
     {
-        var (text, replacement, most) = (call.Text(0), call[2], call.Integer(3, int.MaxValue));
+        var (text, pattern, replacement, most) = (call.Text(0), call.Text(1), call[2], call.Integer(3, int.MaxValue));
         var template = replacement.Type is LuaValueType.Table or LuaValueType.Function
             ? null
             : LuaText.Of(replacement) ?? throw call.Bad(2, "string/function/table expected");
-        var (match, output, copied, count) = (new PatternMatch(text, call.Text(1)), new StringBuilder(), 0, 0);
+        var (match, output, copied, count) = (
+            new PatternMatch(text, Sandbox.Hold(LuaText.BeforeZero(pattern))),
+            LuaText.NewBuilder(),
+            0,
+            0
+        );
         for (; count < most && (count == 0 || !match.IsAnchored) && match.TryFind(match.Next); count++)
         {
             output.Add(text.AsSpan(copied..match.Start));
@@ -111,10 +116,10 @@ internal static class StringFunctions
     private static ReadOnlySpan<char> LookUp(LuaValue replacement, PatternMatch match)
     {
         var value = replacement.TryRead<LuaTable>(out var table)
-            ? table[match.Capture(0)]
+            ? Operators.Index(table, match.Capture(0))
             : Sandbox.Current.Call(replacement, match.Captures()).FirstOrDefault();
         return value.ToBoolean()
-            ? LuaText.Of(value) ?? throw Sandbox.Error($"invalid replacement value (a {value.TypeToString()})")
+            ? LuaText.Of(value) ?? throw Sandbox.Error($"invalid replacement value (a {value.TypeName})")
             : match.Whole;
     }
 
@@ -134,6 +139,7 @@ internal static class StringFunctions
             template = template[(at + 2)..];
         }
 
-        output.Add(template);
+        // Lua 5.1 takes the zero behind a C string as the character that a final % escapes.
+        output.Add(template.TrimEnd('%')).Add(template is [.., '%'] ? "\0" : "");
     }
 }
