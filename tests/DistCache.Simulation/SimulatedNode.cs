@@ -58,6 +58,7 @@ internal sealed class SimulatedNode(
         | PeerFeatures.Envelopes
         | PeerFeatures.Clients
         | PeerFeatures.Patches
+        | PeerFeatures.Commits
         | PeerFeatures.OwnerLeases;
 
     /// <summary>Its next process holds no entries.</summary>

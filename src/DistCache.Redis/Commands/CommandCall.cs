@@ -20,7 +20,7 @@ internal sealed class CommandCall(Command command, ReadOnlyMemory<byte>[] argume
 
     public RedisClient Client => client ?? throw new InvalidOperationException($"The command {Command.Name} needs a client.");
 
-    public NodeEntrance Node => Client.Port.Store.Node;
+    public NodeEntrance Node => (Store as NodeStore ?? Client.Port.Store).Node;
 
     /// <summary>Whether the reply has the shapes of RESP3. A script chooses that by itself.</summary>
     public bool IsResp3 { get; init; } = client is { IsResp3: true };

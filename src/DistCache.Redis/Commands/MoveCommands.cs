@@ -1,36 +1,73 @@
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Redis.Protocol;
+using DistCache.Redis.Scripts;
 using DistCache.Redis.Values;
 using static DistCache.Redis.Commands.Command;
 
 namespace DistCache.Redis.Commands;
 
 /// <summary>
-/// The commands that move or copy data from one key to another. A move writes the target first, so that a crash between its two steps
-/// duplicates the data instead of losing it. Moves take turns, so that two workers never move the same item.
+/// The commands that move or copy data from one key to another. Within a slot a move is one commit. Otherwise it writes the target first,
+/// so that a crash between its two steps duplicates the data instead of losing it. Moves take turns, so that two workers never move the
+/// same item.
 /// </summary>
 internal static class MoveCommands
 {
-    private const int RenameAttempts = 3;
     private const int MoveAttempts = 1_000;
 
     public static readonly Command[] All =
     [
         Writing("rpoplpush", 3, static call => MoveItemAsync(call, fromLeft: false, toLeft: true), lastKey: 2),
         Writing("lmove", 5, static call => MoveItemAsync(call, IsLeft(call, 3), IsLeft(call, 4)), lastKey: 2),
-        Writing("smove", 4, static call => InTurnAsync(call, () => MoveMemberAsync(call)), lastKey: 2),
-        Writing("rename", 3, static call => InTurnAsync(call, () => RenameAsync(call, replaces: true)), lastKey: 2),
-        Writing("renamenx", 3, static call => InTurnAsync(call, () => RenameAsync(call, replaces: false)), lastKey: 2),
+        Writing("smove", 4, MoveMemberAsync, lastKey: 2),
+        Writing("rename", 3, static call => RenameAsync(call, replaces: true), lastKey: 2),
+        Writing("renamenx", 3, static call => RenameAsync(call, replaces: false), lastKey: 2),
         Writing("copy", -3, CopyAsync, lastKey: 2),
     ];
 
     private static bool IsLeft(CommandCall call, int index) => call.IsFirstOf(index, "LEFT", "RIGHT");
 
+    private static bool HasOneSlot(CommandCall call) => Slot.Of(call[1].Span) == Slot.Of(call[2].Span);
+
     private static bool HasOneKey(CommandCall call) => BytesComparer.Instance.Equals(call[1], call[2]);
 
-    private static ValueTask<Reply> InTurnAsync(CommandCall call, Func<ValueTask<Reply>> move) =>
-        call.Store.RunExclusivelyAsync([call[1], call[2]], move);
+    /// <summary>Runs a move in its turn. Inside a script, the script's commit stores the move.</summary>
+    private static ValueTask<Reply> InTurnAsync(CommandCall call, bool readsTarget, Func<Move, ValueTask<Reply>> steps) =>
+        call.Store.RunExclusivelyAsync([call[1], call[2]], async () =>
+            await TryCommitAsync(call, readsTarget, steps).ConfigureAwait(false) ?? await steps(new Move(call)).ConfigureAwait(false)
+        );
+
+    /// <summary>Runs the steps on staged entries, and stores both keys together. Null if they cannot be stored together.</summary>
+    private static async ValueTask<Reply?> TryCommitAsync(CommandCall call, bool readsTarget, Func<Move, ValueTask<Reply>> steps)
+    {
+        if (
+            call.Store is not NodeStore
+            || HasOneKey(call)
+            || !HasOneSlot(call)
+            || call.Node.Entries.FindMemberWithout(PeerFeatures.Commits) is not null
+        )
+        {
+            return null;
+        }
+
+        var usedBytes = call.Store.Memory.UsedBytes;
+        for (var attempt = 0; attempt < MoveAttempts; attempt++)
+        {
+            call.Store.Memory.Rewind(usedBytes);
+            var staged = new StagingStore(call.Store, budget: null) { IsRetry = attempt > 0 };
+            await staged.FetchAsync(call[2], withValue: readsTarget).ConfigureAwait(false);
+            await staged.FetchAsync(call[1], withValue: true).ConfigureAwait(false);
+            var reply = await steps(new Move(call.With(staged))).ConfigureAwait(false);
+            var outcome = staged.HasWrites ? await staged.CommitTogetherAsync().ConfigureAwait(false) : CommitOutcome.Stored;
+            if (outcome != CommitOutcome.Conflict)
+            {
+                return outcome == CommitOutcome.Stored ? reply : null;
+            }
+        }
+
+        throw new RedisException("ERR nothing was moved: other clients changed the keys during each attempt");
+    }
 
     /// <summary>Runs the steps that follow the write of the target. Their failure must not claim that nothing was changed.</summary>
     private static async ValueTask<Reply> FinishAsync(Func<ValueTask<Reply>> steps)
@@ -54,7 +91,7 @@ internal static class MoveCommands
 
         // Workers that poll an empty list take no lock.
         return (await call.InspectAsync<ListValue>(static list => Reply.Of(!list.IsEmpty)).ConfigureAwait(false)).Number == 1
-            ? await InTurnAsync(call, () => PushThenRemoveAsync(call, fromLeft, toLeft)).ConfigureAwait(false)
+            ? await InTurnAsync(call, readsTarget: true, move => PushThenRemoveAsync(move, fromLeft, toLeft)).ConfigureAwait(false)
             : Reply.Null;
 
         (bool, Reply) Rotate(ListValue list)
@@ -65,8 +102,9 @@ internal static class MoveCommands
         }
     }
 
-    private static async ValueTask<Reply> PushThenRemoveAsync(CommandCall call, bool fromLeft, bool toLeft)
+    private static async ValueTask<Reply> PushThenRemoveAsync(Move move, bool fromLeft, bool toLeft)
     {
+        var call = move.Call;
         for (var attempt = 0; attempt < MoveAttempts; attempt++)
         {
             var item = await call.InspectAsync<ListValue>(Peek).ConfigureAwait(false);
@@ -76,13 +114,13 @@ internal static class MoveCommands
             }
 
             await call.ChangeAsync<ListValue>(list => Push(list, item), key: 2).ConfigureAwait(false);
-            if ((await RemoveAsync(key: 1, item, fromLeft).ConfigureAwait(false)).Number == 1)
+            if (
+                (await RemoveAsync(item).ConfigureAwait(false)).Number == 1
+                || (await FinishAsync(() => call.Store.UpdateAsync(call[2], UndoPush)).ConfigureAwait(false)).Number == 0
+            )
             {
                 return item;
             }
-
-            // Another command has removed the item from the source. Undo the push, wherever the item is in the target by now.
-            await RemoveAsync(key: 2, item, toLeft).ConfigureAwait(false);
         }
 
         throw new RedisException("ERR nothing was moved: other clients took each item first");
@@ -95,11 +133,28 @@ internal static class MoveCommands
             return (true, item);
         }
 
-        ValueTask<Reply> RemoveAsync(int key, Reply item, bool isLeft) =>
-            FinishAsync(() => call.CountChangesAsync<ListValue>(list => list.RemoveAt(list.Find(item.Bytes, isLeft).Take(1)), key));
+        ValueTask<Reply> RemoveAsync(Reply item) =>
+            FinishAsync(() => call.CountChangesAsync<ListValue>(list => list.RemoveAt(list.Find(item.Bytes, fromLeft).Take(1))));
+
+        // Another command has taken the item from the source. If the target has changed too, an equal item there may be another client's.
+        (RedisUpdate?, Reply) UndoPush(RedisEntry held)
+        {
+            if (held.Version != move.TargetVersion || held.Value is not ListValue list)
+            {
+                return (null, Reply.Zero);
+            }
+
+            list.Pop(toLeft, count: 1);
+            return (held.With(list), Reply.One);
+        }
     }
 
-    private static async ValueTask<Reply> MoveMemberAsync(CommandCall call)
+    private static async ValueTask<Reply> MoveMemberAsync(CommandCall call) =>
+        (await call.InspectAsync<SetValue>(static set => Reply.Of(!set.IsEmpty)).ConfigureAwait(false)).Number == 1
+            ? await InTurnAsync(call, readsTarget: true, static move => AddThenRemoveAsync(move.Call)).ConfigureAwait(false)
+            : Reply.Zero;
+
+    private static async ValueTask<Reply> AddThenRemoveAsync(CommandCall call)
     {
         var found = await call.InspectAsync<SetValue>(set => set.IsEmpty ? Reply.Null : Reply.Of(set.IndexOf(call[3]) >= 0))
             .ConfigureAwait(false);
@@ -110,21 +165,22 @@ internal static class MoveCommands
         }
 
         // Redis checks the type of the target even if the source lacks the member.
-        var added = await call.CountChangesAsync<SetValue>(set => isFound ? set.Add([call[3]]) : 0, key: 2).ConfigureAwait(false);
-        var removed = isFound ? await RemoveAsync(key: 1).ConfigureAwait(false) : Reply.Zero;
-        if (added.Number > removed.Number)
+        await call.CountChangesAsync<SetValue>(set => isFound ? set.Add([call[3]]) : 0, key: 2).ConfigureAwait(false);
+        if (isFound)
         {
-            // Another command has removed the member from the source first.
-            await RemoveAsync(key: 2).ConfigureAwait(false);
+            // The addition is never undone: another client may have added the same member since, which leaves no trace in the target.
+            await FinishAsync(() => call.CountChangesAsync<SetValue>(set => set.Remove([call[3]]))).ConfigureAwait(false);
         }
 
-        return removed;
-
-        ValueTask<Reply> RemoveAsync(int key) => FinishAsync(() => call.CountChangesAsync<SetValue>(set => set.Remove([call[3]]), key));
+        return Reply.Of(isFound);
     }
 
-    private static async ValueTask<Reply> RenameAsync(CommandCall call, bool replaces)
+    private static ValueTask<Reply> RenameAsync(CommandCall call, bool replaces) =>
+        InTurnAsync(call, readsTarget: false, move => CopyThenRemoveAsync(move, replaces));
+
+    private static async ValueTask<Reply> CopyThenRemoveAsync(Move move, bool replaces)
     {
+        var call = move.Call;
         var source = await call.Store.ReadToChangeAsync(call[1], withValue: true).ConfigureAwait(false);
         if (!source.Exists)
         {
@@ -134,39 +190,48 @@ internal static class MoveCommands
         var isRenamed = !HasOneKey(call) && await TryWriteTargetAsync(call, source, replaces).ConfigureAwait(false);
         if (isRenamed)
         {
-            await FinishAsync(() => RemoveSourceAsync(call, source)).ConfigureAwait(false);
+            await FinishAsync(() => RemoveSourceAsync(move, source)).ConfigureAwait(false);
         }
 
         return replaces ? Reply.Ok : Reply.Of(isRenamed);
     }
 
     /// <summary>
-    /// Removes the source, and copies it again if other clients have written it since. A source that is written all the time would never
-    /// be removed that way, so the last attempt removes it before the copy.
+    /// Removes the source only in the version that the target has. If other clients have written the source since, it is copied again, but
+    /// only over this move's own copy.
     /// </summary>
-    private static async ValueTask<Reply> RemoveSourceAsync(CommandCall call, RedisEntry copied)
+    private static async ValueTask<Reply> RemoveSourceAsync(Move move, RedisEntry copied)
     {
-        for (var attempt = 1; ; attempt++)
+        var (call, store) = (move.Call, move.Call.Store);
+        var usedBytes = call.Store.Memory.UsedBytes;
+        for (var attempt = 0; attempt < MoveAttempts; attempt++)
         {
-            RedisEntry? newer = null;
-            await call
-                .Store.UpdateAsync(call[1], held =>
-                {
-                    newer = held.Exists && held.Version != copied.Version ? held with { Value = held.Value!.Copy() } : null;
-                    return (newer is null || attempt == RenameAttempts ? new RedisUpdate(null) : null, Reply.Ok);
-                })
-                .ConfigureAwait(false);
-            if (newer is not null)
-            {
-                copied = newer.Value;
-                await TryWriteTargetAsync(call, copied, replaces: true).ConfigureAwait(false);
-            }
+            call.Store.Memory.Rewind(usedBytes);
 
-            if (newer is null || attempt == RenameAttempts)
+            // A commit can reserve its retry, which a source that is written all the time needs.
+            var outcome =
+                attempt == 0
+                    ? CommitOutcome.Unsupported
+                    : await store
+                        .CommitAsync([new(call[1], copied.Version, new RedisUpdate(null))], reservesRetry: true)
+                        .ConfigureAwait(false);
+            var isRemoved =
+                outcome == CommitOutcome.Unsupported
+                    ? await store.TryWriteAsync(call[1], ChangeCondition.Version, copied.Version, null, null).ConfigureAwait(false)
+                    : outcome == CommitOutcome.Stored;
+            copied = isRemoved ? default : await store.ReadToChangeAsync(call[1], withValue: true).ConfigureAwait(false);
+            if (!copied.Exists)
             {
                 return Reply.Ok;
             }
+
+            if (!await TryWriteTargetAsync(call, copied, ChangeCondition.Version, move.TargetVersion).ConfigureAwait(false))
+            {
+                throw new RedisException("other clients wrote both keys meanwhile, so both keys were kept");
+            }
         }
+
+        throw new RedisException("other clients wrote the source during each attempt, so both keys were kept");
     }
 
     /// <summary><c>COPY source target [DB 0] [REPLACE]</c></summary>
@@ -195,18 +260,35 @@ internal static class MoveCommands
         return Reply.Of(source.Exists && await TryWriteTargetAsync(call, source, replaces).ConfigureAwait(false));
     }
 
-    private static ValueTask<bool> TryWriteTargetAsync(CommandCall call, RedisEntry source, bool replaces)
+    private static ValueTask<bool> TryWriteTargetAsync(CommandCall call, RedisEntry source, bool replaces) =>
+        TryWriteTargetAsync(call, source, replaces ? ChangeCondition.Always : ChangeCondition.Absent, default);
+
+    private static ValueTask<bool> TryWriteTargetAsync(
+        CommandCall call,
+        RedisEntry source,
+        ChangeCondition condition,
+        EntryVersion expected
+    )
     {
         // The exact moment is valid only by the clock of the source's primary.
-        var view = call.Node.Topology.Current;
-        var hasSameClock = view.PrimaryOf(Slot.Of(call[1].Span)) == view.PrimaryOf(Slot.Of(call[2].Span));
+        var hasSameClock =
+            HasOneSlot(call)
+            || (call.Node.Topology.Current is var view && view.PrimaryOf(Slot.Of(call[1].Span)) == view.PrimaryOf(Slot.Of(call[2].Span)));
         var lifetime = new Lifetime(source.Remaining, hasSameClock ? source.EndsAt : 0);
-        return call.Store.TryWriteAsync(
-            call[2],
-            replaces ? ChangeCondition.Always : ChangeCondition.Absent,
-            default,
-            source.Value!.Copy(),
-            lifetime
-        );
+        return call.Store.TryWriteAsync(call[2], condition, expected, source.Value!.Copy(), lifetime);
+    }
+
+    /// <summary>A call that remembers what it has written to its target.</summary>
+    private sealed class Move
+    {
+        public Move(CommandCall call) => Call = call.Store is NodeStore store ? call.With(store.Reporting(NoteWrite)) : call;
+
+        public CommandCall Call { get; }
+
+        /// <summary>The version of the last write. Staged entries have none, and no other client can change them.</summary>
+        public EntryVersion TargetVersion { get; private set; }
+
+        private void NoteWrite(ReadOnlyMemory<byte> key, EntryVersion version) =>
+            TargetVersion = BytesComparer.Instance.Equals(key, Call[2]) ? version : TargetVersion;
     }
 }

@@ -1,7 +1,5 @@
-using DistCache.Protocol;
 using DistCache.Redis.Protocol;
 using DistCache.Redis.Scripts;
-using DistCache.Redis.Values;
 
 namespace DistCache.Redis.Commands;
 
@@ -33,11 +31,12 @@ internal static class ScriptCommands
 
         var scripts = call.Client.Port.Shared.Scripts;
         var script = await (isHash ? FindAsync(call, call.Text(1)) : StoreAsync(call, call[1], isLoaded: false)).ConfigureAwait(false);
-        if (script.SetsSession && ReadSession(call) is { } session)
+        if (
+            script.SetsSession
+            && ReadSession(call) is { } session
+            && await session.TryStoreAsync(call.Store, call[3]).ConfigureAwait(false)
+        )
         {
-            await call
-                .Store.TryWriteAsync(call[3], ChangeCondition.Always, default, new StringValue(session.Data), session.Remaining)
-                .ConfigureAwait(false);
             return Reply.One;
         }
 

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using DistCache.Entries;
 using DistCache.Redis.Protocol;
+using DistCache.Redis.Values;
 
 namespace DistCache.Redis.Commands;
 
@@ -113,6 +114,16 @@ internal readonly record struct SharedSession(ReadOnlyMemory<byte> Data, Remaini
         }
 
         return replies;
+    }
+
+    /// <summary>Stores the session, unless the key holds a collection.</summary>
+    public async ValueTask<bool> TryStoreAsync(RedisStore store, ReadOnlyMemory<byte> key)
+    {
+        var update = new RedisUpdate(new StringValue(Data), Remaining);
+        var stored = await store
+            .UpdateAsync(key, held => held.Value is CollectionValue ? (null, Reply.Zero) : (update, Reply.One))
+            .ConfigureAwait(false);
+        return stored.Number == 1;
     }
 
     private static Reply OfTicks(long ticks) => Reply.Of(ticks.ToString(CultureInfo.InvariantCulture));

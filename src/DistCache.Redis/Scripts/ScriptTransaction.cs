@@ -102,7 +102,7 @@ internal sealed class ScriptTransaction(Script script, CommandCall call, NodeScr
     private Attempt Run(ScriptBudget budget)
     {
         budget.Memory = call.Store.Memory;
-        var store = new StagingStore(call.Store, budget);
+        var store = new StagingStore(call.Store, budget) { IsRetry = _conflicts > 0 };
         var calls = new ScriptCalls(call, store, budget, script.IsReadOnly || !call.Command.IsWrite);
         var reply = new Sandbox(budget, calls).Run(script, call);
         CountUnsent(reply);

@@ -8,8 +8,9 @@ namespace DistCache.Redis.Scripts;
 /// <summary>
 /// The entries as one run of a script sees them. The clock stands still, the version of each key is recorded at its first use, and writes
 /// stay here until the commit. Reads block the script's thread, so no command uses this store from two threads.
+/// A move has no budget and no thread to block, and calls <see cref="FetchAsync"/> for its keys first.
 /// </summary>
-internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : RedisStore(new FrozenTime(target.Now))
+internal sealed class StagingStore(RedisStore target, ScriptBudget? budget) : RedisStore(new FrozenTime(target.Now))
 {
     /// <summary>The memory for recording a key.</summary>
     private const int KeyBytes = 448;
@@ -18,6 +19,9 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
     private const int MaximumRepeatableBytes = 8 << 20;
 
     private const int ValidationsAtOnce = 64;
+
+    /// <summary>After so many conflicts the whole script runs again, and its caller checks its time limit.</summary>
+    private const int MaximumRepetitions = 8;
 
     private readonly OrderedDictionary<ReadOnlyMemory<byte>, StagedKey> _keys = new(BytesComparer.Instance);
     private ulong _writes;
@@ -28,10 +32,15 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
 
     public IReadOnlyCollection<ReadOnlyMemory<byte>> Keys => _keys.Keys;
 
+    public bool HasWrites => _writes > 0;
+
     public Repetition Repetition { get; set; }
 
     /// <summary>The memory of the running command's arguments.</summary>
     public long CommandBytes { get; set; }
+
+    /// <summary>An earlier run has lost against another client.</summary>
+    public bool IsRetry { get; init; }
 
     /// <summary>The entry after a write that is not stored yet.</summary>
     public static RedisEntry Change(RedisEntry held, RedisValue? value, Lifetime? lifetime, ulong version) =>
@@ -110,9 +119,74 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
         return new(reply);
     }
 
+    /// <summary>Reads a key before its first use.</summary>
+    public async ValueTask FetchAsync(ReadOnlyMemory<byte> key, bool withValue) =>
+        Stage(key, await target.ReadToChangeAsync(key, withValue).ConfigureAwait(false));
+
+    /// <summary>Stores all writes or none, if they share a slot.</summary>
+    public async ValueTask<CommitOutcome> CommitTogetherAsync()
+    {
+        var slots = _keys.Values.Where(static staged => staged.NeedsWrite).Select(static staged => staged.Slot).Distinct().ToList();
+        if (_keys.Count == 1 || slots is not [var slot])
+        {
+            return CommitOutcome.Unsupported;
+        }
+
+        var usedBytes = Memory.UsedBytes;
+        for (var repetition = 0; repetition < MaximumRepetitions && !_isOutdated; repetition++)
+        {
+            Memory.Rewind(usedBytes);
+            var keys = _keys.Values.Where(staged => staged.Slot == slot && (staged.NeedsWrite || staged.IsRead)).ToList();
+            if (!await AreUnchangedAsync(staged => staged.Slot != slot).ConfigureAwait(false))
+            {
+                break;
+            }
+
+            var outcome = await target
+                .CommitAsync(keys.ConvertAll(static staged => staged.ToChange()), IsRetry || repetition > 0)
+                .ConfigureAwait(false);
+            if (outcome == CommitOutcome.Stored)
+            {
+                ReleaseValues();
+            }
+
+            if (outcome != CommitOutcome.Conflict || !await TryRepeatCommandsAsync(keys).ConfigureAwait(false))
+            {
+                return outcome;
+            }
+        }
+
+        return CommitOutcome.Conflict;
+    }
+
     /// <summary>Stores the writes. Returns false, with nothing stored, if a key has changed since the script read it.</summary>
     /// <exception cref="RedisException">A write failed or its outcome is unknown. The script must not run again.</exception>
-    public async ValueTask<bool> TryCommitAsync()
+    public async ValueTask<bool> TryCommitAsync() =>
+        await CommitTogetherAsync().ConfigureAwait(false) is var outcome and not CommitOutcome.Unsupported
+            ? outcome == CommitOutcome.Stored
+            : await TryCommitKeyByKeyAsync().ConfigureAwait(false);
+
+    /// <summary>Applies the commands of each changed key to its present entry, so that a slow script can write a hot key.</summary>
+    private async ValueTask<bool> TryRepeatCommandsAsync(List<StagedKey> keys)
+    {
+        if (keys.TrueForAll(static staged => staged.Commands is null))
+        {
+            return false;
+        }
+
+        foreach (var staged in keys)
+        {
+            var held = await target.ReadToChangeAsync(staged.Key, withValue: staged.Commands is not null).ConfigureAwait(false);
+            if (staged.IsRead && held.Version != staged.Version && !staged.TryRepeatOn(held))
+            {
+                return false;
+            }
+        }
+
+        return keys.Exists(static staged => staged.NeedsWrite);
+    }
+
+    private async ValueTask<bool> TryCommitKeyByKeyAsync()
     {
         // A move writes its target first, so that a failure between the two keys loses nothing.
         StagedKey[] writes = [.. _keys.Values.Where(static staged => staged.NeedsWrite).OrderBy(static staged => staged.FirstWrite)];
@@ -128,7 +202,7 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
         var first = writes.FirstOrDefault();
         if (
             _isOutdated
-            || (_keys.Count > 1 && !await AreUnchangedAsync(except: first).ConfigureAwait(false))
+            || (_keys.Count > 1 && !await AreUnchangedAsync(staged => staged != first).ConfigureAwait(false))
             || (first is not null && !await TryStoreAsync(first).ConfigureAwait(false))
         )
         {
@@ -147,16 +221,21 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
                 }
             }
 
-            foreach (var staged in _keys.Values.Where(static staged => staged.IsWritten || staged.Entry.Value is not null))
-            {
-                target.Release(staged.Key, staged.Entry.Value);
-            }
+            ReleaseValues();
 
             return true;
         }
         catch (Exception exception) when (exception is RedisException or DistCacheUnavailableException or WatchException)
         {
             throw RedisException.Partly(exception);
+        }
+    }
+
+    private void ReleaseValues()
+    {
+        foreach (var staged in _keys.Values.Where(static staged => staged.IsWritten || staged.Entry.Value is not null))
+        {
+            target.Release(staged.Key, staged.Entry.Value);
         }
     }
 
@@ -175,11 +254,15 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
             return staged;
         }
 
-        var entry = budget.Wait(target.ReadToChangeAsync(key, withValue));
-        _keys[key] = staged ??= new StagedKey(key, entry.Version, entry.Remaining.Left);
+        return Stage(key, budget!.Wait(target.ReadToChangeAsync(key, withValue)));
+    }
+
+    private StagedKey Stage(ReadOnlyMemory<byte> key, RedisEntry entry)
+    {
+        var staged = _keys[key] = _keys.GetValueOrDefault(key) ?? new StagedKey(key, entry.Version, entry.Remaining.Left);
         _isOutdated |= entry.Version != staged.Version;
         staged.Entry = entry;
-        budget.Charge(KeyBytes + (entry.Value?.ToBytes().Length ?? 0));
+        budget?.Charge(KeyBytes + (entry.Value?.ToBytes().Length ?? 0));
         return staged;
     }
 
@@ -196,13 +279,13 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
         // A collection that was changed in place has grown by the command's arguments, which are counted already.
         if (value is not null && !ReferenceEquals(value, held.Value))
         {
-            budget.Charge(Math.Max(0, value.ToBytes().Length - (held.Value?.ToBytes().Length ?? 0)));
+            budget?.Charge(Math.Max(0, value.ToBytes().Length - (held.Value?.ToBytes().Length ?? 0)));
         }
     }
 
-    private async ValueTask<bool> AreUnchangedAsync(StagedKey? except)
+    private async ValueTask<bool> AreUnchangedAsync(Func<StagedKey, bool> isChecked)
     {
-        foreach (var batch in _keys.Values.Where(staged => staged.IsRead && staged != except).Chunk(ValidationsAtOnce))
+        foreach (var batch in _keys.Values.Where(staged => staged.IsRead && isChecked(staged)).Chunk(ValidationsAtOnce))
         {
             var reads = batch.Select(staged => target.ReadToChangeAsync(staged.Key, withValue: false).AsTask());
             if ((await Task.WhenAll(reads).ConfigureAwait(false)).Where((entry, i) => entry.Version != batch[i].Version).Any())
@@ -238,8 +321,10 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
     {
         public ReadOnlyMemory<byte> Key => key;
 
-        /// <summary>The version in the cluster at the first use.</summary>
-        public EntryVersion Version => version;
+        /// <summary>The version in the cluster on which the writes build.</summary>
+        public EntryVersion Version { get; private set; } = version;
+
+        public Slot Slot => Slot.Of(key.Span);
 
         /// <summary>How long the stored entry had to live at the first use; null without an expiration.</summary>
         public long? MillisecondsLeft => millisecondsLeft;
@@ -272,6 +357,27 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget budget) : Red
         public bool IsWritten => FirstWrite is not null;
 
         public bool NeedsWrite => IsWritten && (Entry.Exists || Version != default);
+
+        public KeyChange ToChange() => new(key, IsRead ? Version : null, NeedsWrite ? new RedisUpdate(Entry.Value, Lifetime) : null);
+
+        /// <summary>False if the script might have done something else with this entry.</summary>
+        public bool TryRepeatOn(RedisEntry held)
+        {
+            try
+            {
+                if (!IsWritten || Commands?.ApplyTo(held).Next is not { } update)
+                {
+                    return false;
+                }
+
+                (Version, Lifetime, Entry) = (held.Version, update.Lifetime, Change(held, update.Value, update.Lifetime, version: 1));
+                return true;
+            }
+            catch (RedisException)
+            {
+                return false;
+            }
+        }
     }
 
     private sealed class FrozenTime(long now) : TimeProvider

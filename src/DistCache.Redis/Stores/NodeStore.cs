@@ -36,6 +36,7 @@ internal sealed class NodeStore(
     private readonly RecentCollections _recent = recent ?? new();
     private readonly StrongBox<long> _unsentBytes = new();
     private CommandMemory _memory = CommandMemory.Unlimited;
+    private Action<ReadOnlyMemory<byte>, EntryVersion>? _written;
 
     /// <summary>The part of <see cref="UnsentBytes"/> that this store's command has added.</summary>
     private long _ownUnsentBytes;
@@ -92,6 +93,14 @@ internal sealed class NodeStore(
 
     /// <summary>Returns a store over the same entries, with its own count of unsent bytes.</summary>
     public NodeStore ForClient() => new(node, Time, watched: null, _recent);
+
+    /// <summary>The same entries, for a command that must know the key and the version of each of its writes.</summary>
+    public NodeStore Reporting(Action<ReadOnlyMemory<byte>, EntryVersion> written)
+    {
+        var store = ForCommand(_memory);
+        store._written = written;
+        return store;
+    }
 
     /// <summary>The same entries for the commands of a transaction.</summary>
     /// <exception cref="WatchException">Thrown by the first write to a key that has changed.</exception>
@@ -164,8 +173,7 @@ internal sealed class NodeStore(
             return true;
         }
 
-        // The leader copies the value, and so does the message to another node.
-        Memory.Take(bytes.Length * (node.Topology.Current.IsAlone ? 1L : 2L));
+        AdmitWrite(bytes.Length);
         var packed = (value as CollectionValue)?.Packed;
         var request = new CompareAndSetRequest(
             key,
@@ -183,6 +191,11 @@ internal sealed class NodeStore(
         };
         var reply = await ChangeAsync(request).ConfigureAwait(false);
         var isWritten = reply.Outcome == ChangeOutcome.Changed;
+        if (isWritten)
+        {
+            _written?.Invoke(key, reply.Version);
+        }
+
         packed?.MarkStored(isWritten ? reply.Version : default);
         operation?.Succeeded();
         if (isWatched)
@@ -192,6 +205,45 @@ internal sealed class NodeStore(
         }
 
         return isWritten;
+    }
+
+    /// <inheritdoc/>
+    public override async ValueTask<CommitOutcome> CommitAsync(IReadOnlyList<KeyChange> changes, bool reservesRetry)
+    {
+        var request = new CommitRequest([.. changes.Select(PartOf)], reservesRetry, 0);
+        if (request.Size.Bytes > CommitSize.MaximumBytes || node.Entries.FindMemberWithout(PeerFeatures.Commits) is not null)
+        {
+            return CommitOutcome.Unsupported;
+        }
+
+        AdmitWrite(request.Size.Bytes);
+        var operations = request
+            .Parts.Where(static part => part.IsWrite)
+            .Select(part => _observer.Observe(NameOf(part.Condition, part.Action == CommitAction.Remove), part.Key.Span))
+            .ToList();
+        try
+        {
+            var reply = await ChangeAsync(request).ConfigureAwait(false);
+            operations.ForEach(static operation => operation?.Succeeded());
+            foreach (var (change, version) in changes.Where(static change => change.Update is not null).Zip(reply.Versions ?? []))
+            {
+                change.Packed?.MarkStored(version);
+                watched?.TryRemove(change.Key, out _);
+            }
+
+            return reply.Outcome switch
+            {
+                ChangeOutcome.Changed => CommitOutcome.Stored,
+                ChangeOutcome.NotUpgraded => CommitOutcome.Unsupported,
+                _ => CommitOutcome.Conflict,
+            };
+        }
+        finally
+        {
+            // Traces nest, so they end in the reverse order.
+            operations.Reverse();
+            operations.ForEach(static operation => operation?.Dispose());
+        }
     }
 
     /// <inheritdoc/>
@@ -247,6 +299,13 @@ internal sealed class NodeStore(
     {
         version = default;
         return watched?.TryGetValue(key, out version) == true;
+    }
+
+    private CommitPart PartOf(KeyChange change)
+    {
+        Check(change.Key.Span);
+        var part = (TryGetWatched(change.Key, out var version) ? change with { Expected = version } : change).ToPart();
+        return part.Value.Length <= MaximumValueBytes ? part : throw RedisValue.TooLong(change.Update!.Value.Value!.TypeName);
     }
 
     private static string NameOf(ChangeCondition condition, bool isRemoval) =>
@@ -357,6 +416,9 @@ internal sealed class NodeStore(
 
     private void Admit(int length) => Memory.Take(length);
 
+    /// <summary>The leader copies a value, and so does the message to another node.</summary>
+    private void AdmitWrite(long length) => Memory.Take(length * (node.Topology.Current.IsAlone ? 1 : 2));
+
     private void AdmitReply(int length)
     {
         Admit(length);
@@ -386,13 +448,15 @@ internal sealed class NodeStore(
     private bool TryWriteAlone(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> value, Lifetime lifetime)
     {
         Memory.BeginWrite();
-        var isWritten = node.Entries.TryWriteAlone(
-            key,
-            new ReadOnlySequence<byte>(value),
-            lifetime.EndsAt != 0 ? new Expiration(lifetime.EndsAt, lifetime.Remaining.Window)
-                : lifetime.Remaining == RemainingTime.Unlimited ? Expiration.None
-                : lifetime.Remaining.ToExpiration(Now)
-        );
+        var isWritten =
+            _written is null
+            && node.Entries.TryWriteAlone(
+                key,
+                new ReadOnlySequence<byte>(value),
+                lifetime.EndsAt != 0 ? new Expiration(lifetime.EndsAt, lifetime.Remaining.Window)
+                    : lifetime.Remaining == RemainingTime.Unlimited ? Expiration.None
+                    : lifetime.Remaining.ToExpiration(Now)
+            );
         if (!isWritten)
         {
             Memory.CancelWrite();
@@ -413,6 +477,7 @@ internal sealed class NodeStore(
         return reply.Outcome switch
         {
             ChangeOutcome.Changed or ChangeOutcome.NotExpected or ChangeOutcome.NoNumber => reply,
+            ChangeOutcome.NotUpgraded when request is CommitRequest => reply,
             ChangeOutcome.Overflow => throw RedisException.Overflow,
             ChangeOutcome.TooLarge => throw TooLarge,
             ChangeOutcome.NotUpgraded => throw new RedisException("ERR a node of an earlier release is a member: finish the upgrade"),

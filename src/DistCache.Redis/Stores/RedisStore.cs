@@ -40,12 +40,15 @@ internal abstract class RedisStore(TimeProvider time)
     /// <summary>
     /// Callers in this process that update the same key take turns, because only one concurrent compare-and-set could succeed.
     /// </summary>
-    private static readonly SemaphoreSlim[] Queues = [.. Enumerable.Range(0, 1_024).Select(static _ => new SemaphoreSlim(1))];
+    private static readonly SemaphoreSlim[] ProcessQueues = [.. Enumerable.Range(0, 1_024).Select(static _ => new SemaphoreSlim(1))];
 
     public long Now => Time.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>Counts the memory of the command that uses this store.</summary>
     public virtual CommandMemory Memory => CommandMemory.Unlimited;
+
+    /// <summary>The queues of this process. A simulated process has its own, because it never releases them after its crash.</summary>
+    public SemaphoreSlim[] Queues { get; init; } = ProcessQueues;
 
     protected TimeProvider Time { get; } = time;
 
@@ -129,6 +132,12 @@ internal abstract class RedisStore(TimeProvider time)
         }
     }
 
+    /// <summary>Stores keys of one slot, all or none.</summary>
+    /// <param name="changes">Distinct keys, of which at least one is written.</param>
+    /// <param name="reservesRetry">After a conflict, other clients' commands on these keys wait a moment for the next attempt.</param>
+    public virtual ValueTask<CommitOutcome> CommitAsync(IReadOnlyList<KeyChange> changes, bool reservesRetry) =>
+        new(CommitOutcome.Unsupported);
+
     /// <summary>Computes a reply from an entry. The function must not change or keep a collection that it gets.</summary>
     public virtual async ValueTask<Reply> InspectAsync(ReadOnlyMemory<byte> key, Func<RedisEntry, Reply> function, bool isUse = true) =>
         function(await ReadAsync(key, isUse).ConfigureAwait(false));
@@ -157,8 +166,7 @@ internal abstract class RedisStore(TimeProvider time)
     public virtual ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue) =>
         ReadAsync(key, withValue: withValue);
 
-    protected static SemaphoreSlim QueueOf(ReadOnlyMemory<byte> key) =>
-        Queues[(uint)BytesComparer.Instance.GetHashCode(key) % Queues.Length];
+    protected SemaphoreSlim QueueOf(ReadOnlyMemory<byte> key) => Queues[(uint)BytesComparer.Instance.GetHashCode(key) % Queues.Length];
 
     private static (RedisUpdate? Next, Reply Reply) Increment(RedisEntry held, long by)
     {

@@ -12,6 +12,9 @@ internal interface IEntryJournal
     /// <summary>The entry was stored. A tombstone has no value.</summary>
     void Stored(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value);
 
+    /// <summary>Runs an action. After a crash, the journal has all entries that the action has stored on this thread, or none.</summary>
+    void RecordTogether(Action store) => store();
+
     /// <summary>The entry, which has a sliding expiration, was used.</summary>
     void Used(ReadOnlySpan<byte> key, EntryVersion version, long lastAccess);
 

@@ -237,9 +237,28 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
             await FlushAsync().ConfigureAwait(false);
             if (_snapshot.IsCompleted && !_isClosed && IsSnapshotDue())
             {
-                await RotateAsync(content.ReadEntries(), isNeeded: false).ConfigureAwait(false);
+                await RotateAsync(ReadEntriesAsync(), isNeeded: false).ConfigureAwait(false);
             }
         });
+
+    /// <summary>
+    /// A snapshot can have a part of a group that is stored during its scan. It must not become complete before the log has that group.
+    /// </summary>
+    private async IAsyncEnumerable<ReadOnlyMemory<byte>> ReadEntriesAsync()
+    {
+        var groups = _buffer.CountGroups();
+        await foreach (var records in content.ReadEntries().ConfigureAwait(false))
+        {
+            yield return records;
+        }
+
+        if (_buffer.CountGroups() != groups)
+        {
+            // Leave the round that has begun this snapshot, if it is still on the stack.
+            await Task.Delay(SavePoll, time).ConfigureAwait(false);
+            await SyncAsync().ConfigureAwait(false);
+        }
+    }
 
     private async Task WriteLastAsync(bool isHandedOver)
     {

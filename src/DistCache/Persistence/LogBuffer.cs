@@ -22,11 +22,16 @@ internal sealed class LogBuffer : IEntryJournal
     private readonly Lock _lock = new();
     private readonly Stack<byte[]> _unused = [];
 
+    /// <summary>Held while a group of entries is stored. It comes before the locks of the store, and before <see cref="_lock"/>.</summary>
+    private readonly Lock _groupLock = new();
+
     /// <summary>The place in <see cref="_full"/> of the last large record of each key.</summary>
     private readonly Dictionary<string, (int Index, EntryVersion Version)> _large = [];
 
     private List<ReadOnlyMemory<byte>> _full = [];
     private byte[] _chunk = new byte[ChunkBytes];
+    private RecordGroup? _group;
+    private long _groups;
     private int _used;
     private long _bytes;
     private volatile bool _hasGap;
@@ -43,6 +48,20 @@ internal sealed class LogBuffer : IEntryJournal
         }
 
         NoteWrite();
+        if (_group is not null && _groupLock.IsHeldByCurrentThread)
+        {
+            try
+            {
+                _group.Add(key, info, value);
+            }
+            catch (OutOfMemoryException)
+            {
+                BeginGap();
+            }
+
+            return;
+        }
+
         var length = RecordFormat.EntryBytes(key.Length, info, (int)value.Length);
         if (length > ChunkBytes / 4)
         {
@@ -67,6 +86,34 @@ internal sealed class LogBuffer : IEntryJournal
             {
                 value.CopyTo(RecordFormat.WriteEntry(record, key, info));
             }
+        }
+    }
+
+    /// <summary>The records become one piece. A piece is never split between blocks, and a torn block is ignored as a whole.</summary>
+    public void RecordTogether(Action store)
+    {
+        lock (_groupLock)
+        {
+            var group = _group = new RecordGroup();
+            try
+            {
+                store();
+            }
+            finally
+            {
+                _group = null;
+                _groups++;
+                AddGroup(group);
+            }
+        }
+    }
+
+    /// <summary>The number of groups so far. It waits for a group that is being stored.</summary>
+    public long CountGroups()
+    {
+        lock (_groupLock)
+        {
+            return _groups;
         }
     }
 
@@ -228,8 +275,40 @@ internal sealed class LogBuffer : IEntryJournal
         }
     }
 
+    private void AddGroup(RecordGroup group)
+    {
+        try
+        {
+            lock (_lock)
+            {
+                if (group.Records.Length > ChunkBytes / 4)
+                {
+                    // Records in between may build on the earlier group. So it is dropped only if this group gets into the first block.
+                    var name = group.Name;
+                    if (
+                        _large.TryGetValue(name, out var earlier)
+                        && _bytes - _full[earlier.Index].Length + group.Records.Length > FileWriter.MaximumBlockBytes
+                    )
+                    {
+                        _large.Remove(name);
+                    }
+
+                    AddLarge(name, group.Version, group.Records);
+                }
+                else if (TryReserve(group.Records.Length, out var records))
+                {
+                    group.Records.Span.CopyTo(records);
+                }
+            }
+        }
+        catch (OutOfMemoryException)
+        {
+            BeginGap();
+        }
+    }
+
     /// <summary>Drops the key's earlier large record. A collection may change thousands of times between two writes to the disk.</summary>
-    private void AddLarge(string key, EntryVersion version, byte[] record)
+    private void AddLarge(string key, EntryVersion version, ReadOnlyMemory<byte> record)
     {
         lock (_lock)
         {

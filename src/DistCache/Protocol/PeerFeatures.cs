@@ -56,4 +56,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node has <c>MajorityLocks</c>. If it is a server, it votes; see <see cref="VoteRequest"/>.</summary>
     Votes = 65_536,
+
+    /// <summary>The node changes several keys of a slot together; see <see cref="CommitRequest"/>.</summary>
+    Commits = 131_072,
 }

@@ -51,6 +51,9 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// </summary>
     public TimeSpan ChangeAttempts => Operation / 2;
 
+    /// <summary>How long the changes of a key wait for the retry of a commit. They keep nearly all of their own time.</summary>
+    public TimeSpan CommitRetry => Operation / 20;
+
     /// <summary>
     /// How long an owner waits for its disk tier. It answers within <see cref="PrimaryReply"/>, so that it does not look silent.
     /// </summary>

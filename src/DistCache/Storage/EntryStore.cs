@@ -260,6 +260,36 @@ internal sealed class EntryStore : IDisposable
         }
     }
 
+    /// <summary>Whether all these entries fit. Store them with <see cref="Admission.Checked"/>, so that none is refused half-way.</summary>
+    public bool HasRoomFor(IEnumerable<(ReadOnlyMemory<byte> Key, EntryInfo Info, ReadOnlyMemory<byte> Value)> entries, Admission admission)
+    {
+        var state = GetOrCreateMemory();
+        var addedBytes = 0L;
+        foreach (var (key, info, value) in entries)
+        {
+            var write = new EntryWrite(state.Hash.Compute(key.Span), key.Span, info, new(value), ReplaceCondition.None);
+            if (!info.IsTombstone && !_writer!.Admits(write, admission, ref addedBytes))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    /// <inheritdoc cref="IEntryJournal.RecordTogether"/>
+    public void RecordTogether(Action store)
+    {
+        if (Journal is { } journal)
+        {
+            journal.RecordTogether(store);
+        }
+        else
+        {
+            store();
+        }
+    }
+
     /// <summary>Prefetches the key's part of the index, for a caller that knows its next keys. Changes nothing.</summary>
     public void Prefetch(ReadOnlySpan<byte> key)
     {

@@ -127,7 +127,15 @@ internal sealed class DataPath
 
         // Atomic operations.
         var nextEntryWriter = new NextEntryWriter(context, ReplicaWrites, NearDirectory);
-        Leader = new ChangeLeader(NewRound, changeQueues, routing, RunningWrites);
+        var commitWriter = new CommitWriter(context, nextEntryWriter, ReplicaWrites, NearDirectory);
+        var commitRound = new CommitRound(context, NewPresent, nextEntryWriter, commitWriter, stalled, pauseDetector, RunningWrites);
+        Leader = new ChangeLeader(
+            NewRound,
+            new CommitTurns(commitRound, time, replication.Timeouts).RunAsync,
+            changeQueues,
+            routing,
+            RunningWrites
+        );
         Changes = new ChangeCoordinator(
             routing,
             Leader,
@@ -142,11 +150,10 @@ internal sealed class DataPath
         );
         UpdateTurns = new UpdateTurns(time, replication.Timeouts);
 
-        ChangeRound NewRound(IReadOnlyList<PendingChange> batch)
-        {
-            var present = new PresentEntry(batch[0].Request.Key, context, OwnerLease, Copies.Outdated, ReplicaWrites.Overtaken);
-            return new ChangeRound(batch, context, present, nextEntryWriter, pauseDetector, RunningWrites);
-        }
+        ChangeRound NewRound(IReadOnlyList<PendingChange> batch) =>
+            new(batch, context, NewPresent(batch[0].Request.Key), nextEntryWriter, pauseDetector, RunningWrites);
+
+        PresentEntry NewPresent(ReadOnlyMemory<byte> key) => new(key, context, OwnerLease, Copies.Outdated, ReplicaWrites.Overtaken);
     }
 
     public CopyTracking Copies { get; }

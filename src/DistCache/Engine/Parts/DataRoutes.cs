@@ -21,6 +21,7 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
     {
         var replicaWrites = data.ReplicaWrites;
         var patches = new PatchReceiver(context.Routing, context.Store, data.Leader, replicaWrites);
+        var commits = new CommitReceiver(context, replicaWrites);
         router.AddAwaited<ReadRequest>(ReadAsync, guards.SenderIsNotStale);
         router.Add<TouchRequest>((_, touch) => data.Accesses.Handle(touch), guards.SenderIsNotStale);
         router.AddAwaited<WriteRequest>((_, write) => WriteAsync(write), guards.SenderIsNotStale);
@@ -32,6 +33,9 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
         router.AddAwaited<ChangeCopyRequest>((from, copy) => replicaWrites.HandleAsync(Sender(from), copy), guards.SenderIsNotStale);
         router.AddAwaited<PatchRequest>((from, patch) => patches.HandleAsync(from, patch, guards.IsOpen), guards.SenderIsNotStale);
         router.AddAwaited<PatchCopyRequest>((from, patch) => patches.HandleAsync(Sender(from), patch), guards.SenderIsNotStale);
+        router.AddAwaited<CommitRequest>(LeadAsync, guards.SenderIsNotStale);
+        router.AddAwaited<CommitCopyRequest>((from, copies) => commits.HandleAsync(Sender(from), copies), guards.SenderIsNotStale);
+        router.Add<VersionsRequest>((_, versions) => commits.Handle(versions), guards.SenderIsNotStale, guards.DataIsValid);
         router.Add<ClearRequest>((_, clear) => data.Cleaner.Handle(clear), guards.SenderIsNotStale);
         router.Add<ClearedRequest>((_, cleared) => data.Cleaner.Handle(cleared), guards.SenderIsNotStale);
     }

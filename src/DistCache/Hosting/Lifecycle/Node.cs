@@ -328,6 +328,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
                 | PeerFeatures.Envelopes
                 | PeerFeatures.Clients
                 | PeerFeatures.Patches
+                | PeerFeatures.Commits
                 | PeerFeatures.OwnerLeases
                 | (Options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
                 | (cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)

@@ -7,7 +7,7 @@ internal sealed class FileWriter : IDisposable
     /// Limits the size of a block, because a reader loads a whole block into memory. Every block of a log is synced before the next block
     /// is written.
     /// </summary>
-    private const int MaximumBlockBytes = 8 << 20;
+    public const int MaximumBlockBytes = 8 << 20;
 
     private readonly IDiskFile _file;
     private readonly uint _salt;

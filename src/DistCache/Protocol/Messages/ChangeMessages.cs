@@ -191,6 +191,9 @@ internal sealed record ChangeReply(ChangeOutcome Outcome, ulong SlotMapHash, Ent
 
     /// <summary>The leader keeps a queue for this lock, and will wake the first waiter on the caller's node.</summary>
     public bool IsQueued { get; init; }
+
+    /// <summary>After a commit, the new version of each written key, in the order of the request.</summary>
+    public IReadOnlyList<EntryVersion>? Versions { get; init; }
 }
 
 /// <summary>

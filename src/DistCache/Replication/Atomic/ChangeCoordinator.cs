@@ -57,6 +57,11 @@ internal sealed class ChangeCoordinator(
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public Task<ChangeReply> ChangeAsync(ChangeRequest request, CancellationToken cancellationToken)
     {
+        if (request is CommitRequest commit)
+        {
+            return CommitAsync(commit, cancellationToken);
+        }
+
         var room = request is CompareAndSetRequest { Remove: false } set ? writes.Pressure.Claim(set.Key.Span, set.Value.Length) : null;
         var change =
             room is not null ? RunWithRoomAsync((CompareAndSetRequest)request, room, cancellationToken)
@@ -78,6 +83,50 @@ internal sealed class ChangeCoordinator(
         }
 
         return reply;
+    }
+
+    /// <summary>Does for each key what <see cref="RunAsync"/> does for one. A sent commit is awaited despite cancellation.</summary>
+    private async Task<ChangeReply> CommitAsync(CommitRequest commit, CancellationToken cancellationToken)
+    {
+        if (FindOutdatedMember(PeerFeatures.Commits) is not null)
+        {
+            return new ChangeReply(ChangeOutcome.NotUpgraded, 0);
+        }
+
+        foreach (var part in commit.Parts.Where(part => writes.Order.MustWait(part.Key.Span)))
+        {
+            await writes.Order.BeginInTurnAsync(part.Key, static () => Task.FromResult(true)).ConfigureAwait(false);
+        }
+
+        var longest = commit.Parts.Max(static part => part.Value.Length);
+        using var room = writes.Pressure.Claim(commit.Key.Span, longest);
+        var others = commit.Parts.Where(part => part.IsWrite && !part.Key.Equals(commit.Key)).ToList();
+        others.ForEach(part => replicaReads.BeginChange(part.Key.Span));
+        var outcome = ChangeOutcome.Unknown;
+        try
+        {
+            var running = room is { HasRoom: false }
+                ? writes.Pressure.BeginWithRoomAsync(
+                    room,
+                    commit.Key,
+                    longest,
+                    () => RunAsync(commit, cancellationToken),
+                    cancellationToken
+                )
+                : RunAsync(commit, cancellationToken);
+            var reply = await running.ConfigureAwait(false);
+            outcome = reply.Outcome;
+            room?.IsStored = outcome == ChangeOutcome.Changed;
+            return reply;
+        }
+        finally
+        {
+            others.ForEach(part => replicaReads.EndChange(part.Key.Span, hasSucceeded: outcome == ChangeOutcome.Changed));
+            if (outcome is ChangeOutcome.Changed or ChangeOutcome.Unknown)
+            {
+                others.ForEach(part => writes.ReportWritten(part.Key.Span, outcome == ChangeOutcome.Changed));
+            }
+        }
     }
 
     private async Task<ChangeReply> RunWithRoomAsync(CompareAndSetRequest set, RoomClaim room, CancellationToken cancellationToken)
@@ -194,6 +243,9 @@ internal sealed class ChangeCoordinator(
             {
                 case ChangeReply { Outcome: ChangeOutcome.Refused } or PeerFault { Kind: FaultKind.Unsupported } when patch is not null:
                     request = (CompareAndSetRequest)request with { Patch = null };
+                    break;
+                case ChangeReply { Outcome: ChangeOutcome.Refused } when request is CommitRequest { HasPatches: true } commit:
+                    request = commit.WithoutPatches();
                     break;
                 case ChangeReply { AreOwnersSilent: true } final:
                     return final;

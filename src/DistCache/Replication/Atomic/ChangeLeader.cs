@@ -14,6 +14,12 @@ internal sealed class PendingChange(ChangeRequest request) : TaskCompletionSourc
 
     /// <summary>The result of the last attempt. The caller gets it when the round has ended.</summary>
     public ChangeReply? Reply { get; set; }
+
+    /// <summary>
+    /// Not null if this is no change, but the turn of a commit. The task then completes when the turn begins, and later changes of the key
+    /// wait for this end.
+    /// </summary>
+    public Task? EndOfTurn { get; init; }
 }
 
 /// <summary>Lets a higher layer order the callers that compete for a key, before their requests join a batch.</summary>
@@ -35,6 +41,7 @@ internal interface IChangeQueues
 /// </summary>
 internal sealed class ChangeLeader(
     Func<IReadOnlyList<PendingChange>, ChangeRound> roundOf,
+    Func<ChangeLeader, CommitRequest, Task<ChangeReply>> commit,
     IChangeQueues queues,
     RoutingManager routingManager,
     RunningWrites runningWrites
@@ -85,10 +92,22 @@ internal sealed class ChangeLeader(
     public Task<ChangeReply> RunAsync(ChangeRequest request) =>
         LeadAsync(routingManager.Current.View.Self.Name, new PendingChange(request));
 
+    /// <summary>Waits for the earlier changes of a key, and makes its later changes wait for <paramref name="end"/>.</summary>
+    public Task TakeTurnAsync(ReadOnlyMemory<byte> key, Task end) =>
+        RunAsync(new PendingChange(CompareAndSetRequest.IsAbsent(key)) { EndOfTurn = end });
+
     private Task<ChangeReply> LeadAsync(NodeName from, PendingChange change) =>
-        change.Request is CompareAndSetRequest request && queues.Concerns(request)
-            ? LeadQueuedAsync(from, request, change)
-            : RunAsync(change);
+        change.Request is CommitRequest several ? LeadCommitAsync(several, change)
+        : change.Request is CompareAndSetRequest request && queues.Concerns(request) ? LeadQueuedAsync(from, request, change)
+        : RunAsync(change);
+
+    private async Task<ChangeReply> LeadCommitAsync(CommitRequest request, PendingChange change)
+    {
+        var reply = commit(this, request);
+        await ((Task)reply).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        change.SetFromTask(reply);
+        return await change.Task.ConfigureAwait(false);
+    }
 
     private async Task<ChangeReply> LeadQueuedAsync(NodeName from, CompareAndSetRequest request, PendingChange change)
     {
@@ -126,7 +145,15 @@ internal sealed class ChangeLeader(
             Exception? failure = null;
             try
             {
-                await roundOf(batch).RunAsync().ConfigureAwait(false);
+                if (batch[0].EndOfTurn is { } end)
+                {
+                    batch[0].SetResult(new ChangeReply(ChangeOutcome.Changed, 0));
+                    await end.ConfigureAwait(false);
+                }
+                else
+                {
+                    await roundOf(batch).RunAsync().ConfigureAwait(false);
+                }
             }
             catch (Exception exception)
             {
@@ -141,6 +168,12 @@ internal sealed class ChangeLeader(
                 {
                     _waiting.Remove(key);
                     runningWrites.End();
+                }
+                else if (batch.FindIndex(static change => change.EndOfTurn is not null) is >= 0 and var turn)
+                {
+                    // The turn of a commit is a batch of its own.
+                    var count = Math.Max(1, turn);
+                    (batch, _waiting[key]) = (batch[..count], batch[count..]);
                 }
                 else
                 {

@@ -167,7 +167,7 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
     /// result. A member that has not answered recently still counts until the membership suspects it. Otherwise two nodes that are slow to
     /// answer each other could both go on alone.
     /// </summary>
-    private int CopiesNeeded(ReadOnlySpan<byte> key, RoutingSnapshot routing)
+    public int CopiesNeeded(ReadOnlySpan<byte> key, RoutingSnapshot routing)
     {
         if (KeySpaces.Has(key, KeyTraits.LooseCopies))
         {
@@ -186,7 +186,7 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
         );
     }
 
-    private EntryRecord RecordOf(ReadOnlyMemory<byte> key, in ChangeState state, long now, out Expiration expiration)
+    public EntryRecord RecordOf(ReadOnlyMemory<byte> key, in ChangeState state, long now, out Expiration expiration)
     {
         expiration = state.Exists
             ? state.Expiration

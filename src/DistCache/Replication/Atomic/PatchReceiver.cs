@@ -14,7 +14,7 @@ internal sealed class PatchReceiver(RoutingManager routingManager, EntryStore st
     public async ValueTask<PeerReply> HandleAsync(NodeIdentity from, PatchRequest request, bool isOpen)
     {
         var (change, patch, length) = request;
-        if (Expand(change.Key.Span, patch, length, out var held) is not { } buffer)
+        if (Expand(store, change.Key.Span, patch, length, out var held) is not { } buffer)
         {
             // After a higher version the whole value would fail too. So the leader gets a condition that never holds, and says what it has.
             var mayLead = isOpen && held > patch.Base;
@@ -31,7 +31,7 @@ internal sealed class PatchReceiver(RoutingManager routingManager, EntryStore st
     public async ValueTask<PeerReply> HandleAsync(NodeIdentity from, PatchCopyRequest request)
     {
         var (copy, patch, length) = request;
-        if (Expand(copy.Entry.Key.Span, patch, length, out var held) is not { } buffer)
+        if (Expand(store, copy.Entry.Key.Span, patch, length, out var held) is not { } buffer)
         {
             return new ReplicateReply(ReplicateOutcome.Refused, held, routingManager.Current.SlotMap.Hash);
         }
@@ -43,7 +43,7 @@ internal sealed class PatchReceiver(RoutingManager routingManager, EntryStore st
     }
 
     /// <summary>The value in a pooled buffer; null if this node lacks the base, or if the patch does not fit it.</summary>
-    private byte[]? Expand(ReadOnlySpan<byte> key, ValuePatch patch, int expectedLength, out EntryVersion held)
+    public static byte[]? Expand(EntryStore store, ReadOnlySpan<byte> key, ValuePatch patch, int expectedLength, out EntryVersion held)
     {
         store.Read(key, [], renew: false, out var info, out var length);
         held = info.Version;

@@ -60,11 +60,7 @@ internal sealed class PresentEntry(
     /// <param name="heedsSilentOwners">Whether to find out the <see cref="Doubt"/>.</param>
     public async ValueTask<bool> TryReadAsync(RoutingSnapshot routing, SlotRole role, bool heedsSilentOwners)
     {
-        var local = ReadLocal();
-        if (IsNews(local.Version))
-        {
-            Held = local;
-        }
+        Refresh();
 
         Doubt = heedsSilentOwners ? context.Routing.Silent.DoubtOf(Slot, routing) : null;
         var isFormerOwnerBack = Doubt is not null && routing.OtherServers.Any(IsFormerOwner);
@@ -108,6 +104,25 @@ internal sealed class PresentEntry(
         }
 
         return true;
+    }
+
+    /// <summary>Takes this node's own entry into account.</summary>
+    public void Refresh()
+    {
+        var local = ReadLocal();
+        if (IsNews(local.Version))
+        {
+            Held = local;
+        }
+    }
+
+    /// <summary>Makes the next read ask a member, if that member holds a later version than this node.</summary>
+    public void Compare(Member member, EntryVersion version)
+    {
+        if (version > context.Store.VersionOf(Key.Span) && !_ahead.Contains(member))
+        {
+            _ahead = [.. _ahead, member];
+        }
     }
 
     /// <summary>Abandons an attempt, so that the next attempt replaces its entry on all nodes.</summary>

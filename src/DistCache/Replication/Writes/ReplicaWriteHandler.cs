@@ -103,10 +103,12 @@ internal sealed class ReplicaWriteHandler(
     }
 
     /// <inheritdoc cref="HandleAsync(NodeIdentity, ReplicateRequest)"/>
-    public ValueTask<PeerReply> HandleAsync(NodeIdentity from, ChangeCopyRequest copy)
+    public ValueTask<PeerReply> HandleAsync(NodeIdentity from, ChangeCopyRequest copy) =>
+        ReplyToChangeAsync(from, copy.Entry.Key.Span, Handle(copy));
+
+    /// <summary>Returns the reply to the copy of a change when no member can serve an older value under a lease from this node.</summary>
+    public ValueTask<PeerReply> ReplyToChangeAsync(NodeIdentity from, ReadOnlySpan<byte> key, ReplicateReply reply)
     {
-        var key = copy.Entry.Key.Span;
-        var reply = Handle(copy);
         return ReplyAfterAsync(nearDirectory.DropAsync(key, Slot.Of(key), isLeading: false), RevokeOthersAsync(key, from), reply);
     }
 
@@ -205,7 +207,7 @@ internal sealed class ReplicaWriteHandler(
     /// <summary>
     /// Stores the copy of a change that another node leads, unless this node has a third node's version that the change was not made from.
     /// </summary>
-    public ReplicateReply Handle(ChangeCopyRequest request)
+    public ReplicateReply Handle(ChangeCopyRequest request, Admission admission = Admission.Copy)
     {
         var entry = request.Entry;
         if (Refuse(entry, request.IsTemporary) is { } refusal)
@@ -222,10 +224,10 @@ internal sealed class ReplicaWriteHandler(
         // Two kinds of held versions are no conflict. The leader's own versions are earlier attempts of this change, or later changes that
         // have overtaken it. And a held change that was computed from an older version than request.MadeFrom has failed: otherwise its
         // leader would have got request.MadeFrom from an owner.
-        var outcome = Store(entry, new ReplaceCondition(request.MadeFrom, entry.Version.Origin), Admission.Copy, out var held);
+        var outcome = Store(entry, new ReplaceCondition(request.MadeFrom, entry.Version.Origin), admission, out var held);
         while (outcome == ApplyOutcome.Older && held < entry.Version && MadeFrom.TryGet(held, out var source) && source < request.MadeFrom)
         {
-            outcome = Store(entry, new ReplaceCondition(held), Admission.Copy, out held);
+            outcome = Store(entry, new ReplaceCondition(held), admission, out held);
         }
 
         if (outcome == ApplyOutcome.Applied)

@@ -7,6 +7,12 @@ using DistCache.Routing;
 
 namespace DistCache.Replication;
 
+/// <summary>Delivers a copy in another message than its own, and returns the reply to the copy.</summary>
+/// <param name="to">The receiver.</param>
+/// <param name="copy">The copy's own message.</param>
+/// <param name="send">Sends a message to the receiver.</param>
+internal delegate Task<PeerReply> CopyCarrier(Member to, PeerRequest copy, Func<PeerRequest, Task<PeerReply>> send);
+
 /// <summary>
 /// Sends the copies of one entry that this node coordinates, and counts them. All owners get theirs at once. If one does not store its
 /// copy, this node keeps a hint for it (<see cref="HintedHandoff"/>), and the next temporary replica takes its place.
@@ -47,6 +53,7 @@ internal sealed class ReplicaWriter(
     private readonly List<(Copy Copy, Task<PeerReply> Reply)> _sending = [];
     private readonly List<Member> _ahead = [];
     private readonly List<Member> _upToDate = [];
+    private CopyCarrier? _carrier;
     private bool _wasRefused;
 
     /// <summary>The entry, until <see cref="Dispose"/>.</summary>
@@ -134,6 +141,13 @@ internal sealed class ReplicaWriter(
         }
     }
 
+    /// <summary>As <see cref="SendToOwners"/>, but the carrier delivers each member's first copy.</summary>
+    public void SendToOwnersBy(CopyCarrier carrier)
+    {
+        _carrier = carrier;
+        SendToOwners();
+    }
+
     /// <summary>
     /// Sends a copy to a member that need not own the slot. If that fails, no temporary replica takes the member's place.
     /// </summary>
@@ -151,6 +165,15 @@ internal sealed class ReplicaWriter(
         }
     }
 
+    /// <summary>Completes when no copy is in flight any more.</summary>
+    public async ValueTask WaitForAllAsync()
+    {
+        while (_sending.Count > 0)
+        {
+            await TakeReplyAsync().ConfigureAwait(false);
+        }
+    }
+
     public void Dispose()
     {
         _ = CompleteAsync();
@@ -158,10 +181,7 @@ internal sealed class ReplicaWriter(
         [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
         async Task CompleteAsync()
         {
-            while (_sending.Count > 0)
-            {
-                await TakeReplyAsync().ConfigureAwait(false);
-            }
+            await WaitForAllAsync().ConfigureAwait(false);
 
             _temporaryReplicas.Dispose();
             ValueBufferPool.Return(buffer);
@@ -271,16 +291,25 @@ internal sealed class ReplicaWriter(
             );
         }
 
-        var timeout = options.Timeouts.ForValue(entry.Value.Length).ReplicaReply;
+        _sending.Add((copy, _carrier is null || copy.Replaces is not null ? SendAsync(copy, request) : CarryAsync(copy, request)));
+    }
+
+    private Task<PeerReply> CarryAsync(Copy copy, PeerRequest request) => _carrier!(copy.To, request, message => SendAsync(copy, message));
+
+    private Task<PeerReply> SendAsync(Copy copy, PeerRequest request)
+    {
+        var timeout = options.Timeouts.ForValue(request is CommitCopyRequest all ? all.Size.Weight : entry.Value.Length).ReplicaReply;
         timeout = TimeLeft < timeout ? TimeLeft : timeout;
         var sending = copy is { IsReplaceable: true, IsTemporary: false }
             ? stalled.SendAsync(copy.To, request, routing, timeout, CancellationToken.None)
             : peerClient.SendAsync(copy.To, request, routing, timeout, CancellationToken.None).AsTask();
-        _sending.Add((copy, sending));
+
         if (request.Channel == PeerChannel.Bulk)
         {
             AskMeanwhileAsync(copy.To, sending).Forget();
         }
+
+        return sending;
     }
 
     /// <summary>

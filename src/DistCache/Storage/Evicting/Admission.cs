@@ -14,4 +14,7 @@ internal enum Admission
 
     /// <summary>An entry that this node held before its restart.</summary>
     Restored,
+
+    /// <summary>One of several entries for which <see cref="EntryStore.HasRoomFor"/> has found room.</summary>
+    Checked,
 }

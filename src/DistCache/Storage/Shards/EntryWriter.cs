@@ -63,6 +63,23 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
         }
     }
 
+    /// <summary>Whether a value would be admitted after others that add <paramref name="addedBytes"/>. Adds its own growth.</summary>
+    public bool Admits(in EntryWrite write, Admission admission, ref long addedBytes)
+    {
+        var shard = state.ShardOf(write.KeyHash);
+        var isAdmitted =
+            write.TotalBytes <= state.MaximumEntryBytes
+            && Fits(shard, write, admission, addedBytes)
+            && !(
+                write.TotalBytes > state.SizeLimit / PartCheckedInAdvance && IsBlocked(shard, write, admission, new MemoryReclaimer(state))
+            );
+        var outcome = shard.Read(write.KeyHash, write.Key, [], renew: false, time, out _, out var heldLength);
+        addedBytes += outcome is LookupOutcome.Hit or LookupOutcome.TooSmall
+            ? Math.Max(0, write.Value.Length - heldLength)
+            : write.TotalBytes;
+        return isAdmitted;
+    }
+
     private ApplyOutcome ApplyIfItFits(ref EntryWrite write, Admission admission)
     {
         write.IsRestored = admission == Admission.Restored;
@@ -152,7 +169,7 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     /// Whether there is room for a value. Only capped values and values that cannot be evicted are limited. A value that replaces another
     /// value needs room only for the difference in length.
     /// </summary>
-    private bool Fits(Shard shard, in EntryWrite write, Admission admission)
+    private bool Fits(Shard shard, in EntryWrite write, Admission admission, long promisedBytes = 0)
     {
         var room = RoomInKeySpace(write.Key, admission);
         if (eviction == Eviction.None && admission != Admission.Restored && !KeySpaces.Has(write.Key, KeyTraits.AdmittedWhenFull))
@@ -161,7 +178,8 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
             room = Math.Min(room, state.SizeLimit - reserve - state.Pool.ChargedBytes);
         }
 
-        if (write.TotalBytes <= room)
+        room -= promisedBytes;
+        if (write.TotalBytes <= room || admission == Admission.Checked)
         {
             return true;
         }

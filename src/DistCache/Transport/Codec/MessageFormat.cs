@@ -38,6 +38,7 @@ internal sealed record MessageFormat(
             .. ElectorateFormats.All,
             .. SourceFormats.All,
             .. PatchFormats.All,
+            .. CommitFormats.All,
             .. ArbiterFormats.All,
         ];
 

@@ -128,4 +128,11 @@ internal enum MessageKind : uint
     // PatchFormats
     Patch = 122,
     PatchCopy = 124,
+
+    // CommitFormats
+    Commit = 150,
+    CommitCopy = 152,
+    CommitCopyReply = 153,
+    Versions = 154,
+    VersionsReply = 155,
 }

@@ -63,6 +63,13 @@ internal sealed class StampingTransport(IPeerTransport inner, HybridClock clock)
             {
                 Entry = entry with { Key = entry.Key.ToArray(), Value = entry.Value.ToArray() },
             },
+            CommitRequest commit => commit with { Parts = [.. commit.Parts.Select(static part => part with { Value = Copy(part.Value) })] },
+            CommitCopyRequest all => new CommitCopyRequest([
+                .. all.Copies.Select(static copy => copy with { Key = copy.Key.ToArray(), Value = Copy(copy.Value) }),
+            ]),
             _ => request,
         };
+
+    private static CommitValue Copy(CommitValue value) =>
+        new(value.Patch is null ? value.Bytes.ToArray() : default, value.Length, value.Patch?.Copy());
 }

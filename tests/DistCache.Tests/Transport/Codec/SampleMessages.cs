@@ -135,6 +135,23 @@ internal static class SampleMessages
         var patch = new ValuePatch(Version, [new Splice(7, 3, "new"u8.ToArray()), new Splice(300, 20, default)]);
         var change = new CompareAndSetRequest(Entry.Key, ChangeCondition.Version, Version, false, false, Entry.Remaining, default, Table);
         yield return new PatchRequest(change with { EndsAt = 4_102_444_800_000 }, patch, Length: 70_000);
+        var part = new CommitPart(
+            Bytes("{k}a"),
+            ChangeCondition.Version,
+            Version,
+            CommitAction.Store,
+            true,
+            Remaining,
+            7,
+            new(Bytes("value"), 5)
+        );
+        yield return new CommitRequest([part, part with { Key = Bytes("{k}b"), Value = new(default, 70_000, patch) }], true, Table)
+        {
+            Id = Version,
+            Deadline = 9,
+        };
+        yield return new CommitCopyRequest([new(part.Key, Version, Remaining, EntryFlags.None, Version.Previous(), part.Value)]);
+        yield return new VersionsRequest([part.Key, default]);
         yield return new PatchCopyRequest(
             new ChangeCopyRequest(Entry with { Value = default }, Version, Table, false),
             patch,
@@ -182,6 +199,10 @@ internal static class SampleMessages
         {
             yield return reply;
         }
+
+        yield return new CommitCopyReply([new(ReplicateOutcome.Older, Version, Table)]);
+        yield return new VersionsReply([Version, default]);
+        yield return new ChangeReply(ChangeOutcome.Changed, Table) { Versions = [Version] };
 
         yield return new ChangeReply(Enum.GetValues<ChangeOutcome>().Max(), Table, Version, Number: -1)
         {

@@ -122,6 +122,7 @@ internal static class ChangeFormats
         MessageFormat.Reply<ChangeReply>(
             MessageKind.ChangeReply,
             write: (ref writer, reply) =>
+            {
                 writer
                     .Write((int)reply.Outcome)
                     .Write(reply.SlotMapHash)
@@ -129,7 +130,12 @@ internal static class ChangeFormats
                     .Write(unchecked((ulong)reply.Number))
                     .Write(reply.AreOwnersSilent)
                     .Write(reply.WaitsForFiles)
-                    .Write(reply.IsQueued),
+                    .Write(reply.IsQueued);
+                if (reply.Versions is { } versions)
+                {
+                    CommitFormats.WriteVersions(ref writer, versions);
+                }
+            },
             read: (ref reader) =>
                 new(
                     Outcome: reader.ReadEnum(last: ChangeOutcome.NotUpgraded),
@@ -141,6 +147,7 @@ internal static class ChangeFormats
                     AreOwnersSilent = reader.ReadFlag(),
                     WaitsForFiles = reader.ReadFlag(),
                     IsQueued = reader.ReadFlag(),
+                    Versions = reader.HasOptional(MessagePackType.Array) ? CommitFormats.ReadVersions(ref reader) : null,
                 }
         ),
         MessageFormat.Request<ChangeCopyRequest>(

@@ -27,18 +27,18 @@ internal static class PatchFormats
         ),
     ];
 
-    private static ref BodyWriter Write(this ref BodyWriter writer, ValuePatch patch) =>
+    public static ref BodyWriter Write(this ref BodyWriter writer, ValuePatch patch) =>
         ref writer
             .Write(patch.Base)
             .List(patch.Splices, static (ref writer, splice) =>
                 writer.Array(3).Write(splice.Offset).Write(splice.Removed).Write(splice.Inserted.Span)
             );
 
-    private static ValuePatch ReadPatch(ref BodyReader reader) =>
+    public static ValuePatch ReadPatch(ref BodyReader reader) =>
         new(reader.ReadVersion(), reader.ReadList(static (ref reader) => reader.ReadArray(ReadSplice), ValuePatch.MaximumSplices));
 
     private static Splice ReadSplice(ref BodyReader fields) =>
         new(fields.ReadInt32(), fields.ReadInt32(), fields.ReadBytes(ValuePatch.MaximumInsertedBytes));
 
-    private static int ReadLength(ref BodyReader reader) => (int)reader.ReadUpTo(TransportLimits.MaximumValueBytes);
+    public static int ReadLength(ref BodyReader reader) => (int)reader.ReadUpTo(TransportLimits.MaximumValueBytes);
 }

@@ -1,0 +1,45 @@
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Redis.Values;
+
+namespace DistCache.Redis;
+
+/// <summary>One key of a commit.</summary>
+/// <param name="Key">The key.</param>
+/// <param name="Expected">The version that the key must have; default if it must be absent, and null if any entry will do.</param>
+/// <param name="Update">What the entry becomes; null if it was only read.</param>
+internal readonly record struct KeyChange(ReadOnlyMemory<byte> Key, EntryVersion? Expected, RedisUpdate? Update)
+{
+    public SplicedBytes? Packed => (Update?.Value as CollectionValue)?.Packed;
+
+    public CommitPart ToPart()
+    {
+        var (bytes, lifetime) = (Update?.Value?.ToBytes() ?? default, Update?.Lifetime);
+        return new(
+            Key,
+            Expected is not { } version ? ChangeCondition.Always
+                : version == default ? ChangeCondition.Absent
+                : ChangeCondition.Version,
+            Expected ?? default,
+            Update is not { } update ? CommitAction.Check
+                : update.Value is null ? CommitAction.Remove
+                : CommitAction.Store,
+            KeepsExpiration: lifetime is null,
+            lifetime?.Remaining ?? RemainingTime.Unlimited,
+            lifetime?.EndsAt ?? 0,
+            new CommitValue(bytes, bytes.Length, Packed?.PatchSince(Expected ?? default))
+        );
+    }
+}
+
+/// <summary>How a commit has ended.</summary>
+internal enum CommitOutcome
+{
+    Stored,
+
+    /// <summary>A key has changed, and nothing was stored.</summary>
+    Conflict,
+
+    /// <summary>Nothing was stored, and the keys must be written one by one.</summary>
+    Unsupported,
+}

@@ -1,0 +1,49 @@
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>A replica's side of a commit.</summary>
+internal sealed class CommitReceiver(NodeContext context, ReplicaWriteHandler replicaWrites)
+{
+    public VersionsReply Handle(VersionsRequest request) => new([.. request.Keys.Select(key => context.Store.VersionOf(key.Span))]);
+
+    public async ValueTask<PeerReply> HandleAsync(NodeIdentity from, CommitCopyRequest request)
+    {
+        var replies = request.Size.Bytes <= CommitSize.MaximumBytes ? Store(request.Copies) : [];
+        await Task.WhenAll(
+                replies.Zip(request.Copies, (reply, copy) => replicaWrites.ReplyToChangeAsync(from, copy.Key.Span, reply).AsTask())
+            )
+            .ConfigureAwait(false);
+        return new CommitCopyReply(replies);
+    }
+
+    /// <summary>Stores all copies or none. They count as temporary, so that a new slot map cannot refuse a part of them.</summary>
+    private List<ReplicateReply> Store(IReadOnlyList<CommitCopy> copies)
+    {
+        using var values = new ExpandedValues(context.Store);
+        List<ChangeCopyRequest> whole = [];
+        foreach (var copy in copies)
+        {
+            if (values.Expand(copy.Key, copy.Value) is not { } value)
+            {
+                return [];
+            }
+
+            whole.Add(new((copy with { Value = value }).ToEntry(), copy.MadeFrom, SlotMapHash: 0, IsTemporary: true));
+        }
+
+        var now = context.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        List<ReplicateReply> replies = [];
+        if (context.Store.HasRoomFor(whole.Select(copy => (copy.Entry.Key, InfoOf(copy.Entry), copy.Entry.Value)), Admission.Copy))
+        {
+            context.Store.RecordTogether(() => replies = whole.ConvertAll(copy => replicaWrites.Handle(copy, Admission.Checked)));
+        }
+
+        return replies;
+
+        EntryInfo InfoOf(EntryRecord entry) => new(entry.Version, entry.Remaining.ToExpiration(now), now, entry.Flags);
+    }
+}

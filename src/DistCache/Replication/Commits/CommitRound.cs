@@ -1,0 +1,172 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Decides a commit at its leader, which has the turns of all keys. Unlike a <see cref="ChangeRound"/>, a commit is never taken back or
+/// computed again, because a crash could interrupt that. So the leader asks the replicas for their versions before it stores anything.
+/// </summary>
+internal sealed class CommitRound(
+    NodeContext context,
+    Func<ReadOnlyMemory<byte>, PresentEntry> presentOf,
+    NextEntryWriter entryWriter,
+    CommitWriter writer,
+    StalledOwners stalled,
+    PauseDetector pauseDetector,
+    RunningWrites runningWrites
+)
+{
+    /// <summary>A read is repeated once for a version that this node lacks, and once for a lost lease.</summary>
+    private const int MaximumReads = 3;
+
+    /// <summary>Each read may bring a whole value from each member.</summary>
+    private const int ReadsAtOnce = 64;
+
+    public async Task<ChangeReply> RunAsync(CommitRequest request)
+    {
+        pauseDetector.CheckForPause();
+        var slot = Slot.Of(request.Key.Span);
+        var mayBeInFiles = context.Routing.Files.MayHaveKeysOf(slot);
+        var routing = context.Routing.Current;
+        var role = routing.RoleOf(slot);
+        var refusal = new ChangeReply(ChangeOutcome.Refused, routing.SlotMap.Hash);
+        if (role == SlotRole.NonOwner || runningWrites.IsClosed)
+        {
+            return refusal with { Outcome = ChangeOutcome.NotMine };
+        }
+
+        if (request.Size.Bytes > CommitSize.MaximumBytes)
+        {
+            return refusal with { Outcome = ChangeOutcome.TooLarge };
+        }
+
+        if (await entryWriter.HasTooFewMembersAsync(routing).ConfigureAwait(false))
+        {
+            return refusal with { Outcome = ChangeOutcome.TooFewMembers };
+        }
+
+        Key[] keys = [.. request.Parts.Select(part => new Key(part, presentOf(part.Key)))];
+        var replicas = routing.SlotMap.Owners(slot).ToArray().Select(owner => routing[owner]).Where(owner => !routing.IsSelf(owner));
+        await Task.WhenAll(replicas.Select(replica => CompareAsync(replica, keys, routing))).ConfigureAwait(false);
+        foreach (var batch in keys.Chunk(ReadsAtOnce))
+        {
+            if ((await Task.WhenAll(batch.Select(key => TryReadAsync(key, routing, role))).ConfigureAwait(false)).Contains(false))
+            {
+                return refusal;
+            }
+        }
+
+        foreach (var (_, present) in keys.Where(static key => key.Part.ToChange().NeedsPresentEntry))
+        {
+            if (present.Doubt is { } doubt && present.Held.Version.Clock <= doubt.Since)
+            {
+                return refusal with { AreOwnersSilent = doubt.IsConfirmed };
+            }
+
+            if (mayBeInFiles && present.Held.Version == default)
+            {
+                return refusal with { WaitsForFiles = true };
+            }
+        }
+
+        return await DecideAsync(keys, request.Deadline, routing, refusal).ConfigureAwait(false);
+    }
+
+    /// <summary>A silent replica is no obstacle: with its lease, a primary has had all acknowledged writes.</summary>
+    private async Task CompareAsync(Member replica, Key[] keys, RoutingSnapshot routing)
+    {
+        if (!context.PeerClient.IsUsable(replica) || stalled.WatchOf(replica, routing) is { IsPassedOver: true })
+        {
+            return;
+        }
+
+        var request = new VersionsRequest([.. keys.Select(static key => key.Present.Key)]);
+        var timeout = context.Replication.Timeouts.ReplicaReply;
+        if (
+            await stalled.SendAsync(replica, request, routing, timeout, CancellationToken.None).ConfigureAwait(false) is VersionsReply reply
+        )
+        {
+            lock (keys)
+            {
+                foreach (var (key, version) in keys.Zip(reply.Versions))
+                {
+                    key.Present.Compare(replica, version);
+                }
+            }
+        }
+    }
+
+    /// <summary>False also if an earlier owner answers, because that owner may lead changes of the key at the same time.</summary>
+    private async Task<bool> TryReadAsync(Key key, RoutingSnapshot routing, SlotRole role)
+    {
+        var (part, present) = key;
+        var startedAt = context.Time.GetTimestamp();
+        for (var read = 0; read < MaximumReads; read++)
+        {
+            if (
+                !await present.TryReadAsync(routing, role, context.Replication.MinimumMembers > 1).ConfigureAwait(false)
+                || present.PrecedingOwner is not null
+            )
+            {
+                return false;
+            }
+
+            if (await present.TryConfirmAsync(routing, role, part.Expected > present.Held.Version, startedAt).ConfigureAwait(false))
+            {
+                // The caller's next attempt reads from this node, and would otherwise fail in the same way.
+                if (present.Held.IsWhole && present.Held.Version > context.Store.VersionOf(part.Key.Span) && !routing.IsAlone)
+                {
+                    entryWriter.StoreHeldHere(present);
+                }
+
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Nothing is awaited between the check of the conditions and the storing of the entries on this node.</summary>
+    private async Task<ChangeReply> DecideAsync(Key[] keys, ulong deadline, RoutingSnapshot routing, ChangeReply refusal)
+    {
+        using var values = new ExpandedValues(context.Store);
+        List<CommitWrite> writes = [];
+        var now = context.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        foreach (var (part, present) in keys)
+        {
+            present.Refresh();
+            if (!context.Clock.TryMerge(present.Held.Version.Clock))
+            {
+                return refusal;
+            }
+
+            var (next, outcome, _) = ChangeFunction.Apply(part.ToChange(), present.Held, NewVersion(), now);
+            if (outcome != ChangeOutcome.Changed)
+            {
+                return refusal with { Outcome = outcome };
+            }
+
+            if (values.Expand(part.Key, part.Action == CommitAction.Store ? part.Value : default) is not { } value)
+            {
+                return refusal;
+            }
+
+            if (part.IsWrite)
+            {
+                var entry = entryWriter.RecordOf(present.Key, next with { Value = value.Bytes }, now, out var expiration);
+                writes.Add(new(present, entry, new EntryInfo(entry.Version, expiration, now, entry.Flags), value.Patch, NewVersion()));
+            }
+        }
+
+        return writes[^1].Spare.Clock > deadline || !context.Routing.IsCurrent(routing)
+            ? refusal
+            : await writer.StoreAsync(writes, routing).ConfigureAwait(false);
+
+        EntryVersion NewVersion() => new(context.Clock.Next(), routing.ChangeOrigin);
+    }
+
+    private sealed record Key(CommitPart Part, PresentEntry Present);
+}

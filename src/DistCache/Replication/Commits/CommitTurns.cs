@@ -1,0 +1,85 @@
+using System.Collections.Concurrent;
+using System.Text;
+using DistCache.Guarding;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Gives a commit the turns of all its keys at their leader. A commit would always lose against a key that changes all the time, so after a
+/// failed condition the turns can wait a moment for the retry.
+/// </summary>
+internal sealed class CommitTurns(CommitRound round, TimeProvider time, Timeouts timeouts)
+{
+    /// <summary>The turns that wait for a retry, by their first key.</summary>
+    private readonly ConcurrentDictionary<string, Turns> _reserved = new();
+
+    public async Task<ChangeReply> RunAsync(ChangeLeader leader, CommitRequest request)
+    {
+        // All commits take their turns in this order, so no two of them wait for each other.
+        string[] keys = [.. request.Parts.Select(static part => Encoding.Latin1.GetString(part.Key.Span)).Order(StringComparer.Ordinal)];
+        if (_reserved.TryRemove(keys[0], out var reserved) && !reserved.Keys.SequenceEqual(keys))
+        {
+            reserved.End();
+            reserved = null;
+        }
+
+        var turns = reserved ?? new Turns(keys);
+        var waitsForRetry = false;
+        try
+        {
+            await (reserved is null ? turns.TakeAsync(leader) : Task.CompletedTask).ConfigureAwait(false);
+            var reply = await round.RunAsync(request).ConfigureAwait(false);
+
+            // A retry does not reserve the turns again, or the other changes would starve.
+            waitsForRetry = reply.Outcome == ChangeOutcome.NotExpected && request.ReservesRetry && reserved is null;
+            return reply;
+        }
+        finally
+        {
+            if (waitsForRetry)
+            {
+                ReserveAsync(turns).Forget();
+            }
+            else
+            {
+                turns.End();
+            }
+        }
+    }
+
+    private async Task ReserveAsync(Turns turns)
+    {
+        _reserved[turns.Keys[0]] = turns;
+        try
+        {
+            await Task.Delay(timeouts.CommitRetry, time).ConfigureAwait(false);
+        }
+        finally
+        {
+            if (_reserved.TryRemove(new(turns.Keys[0], turns)))
+            {
+                turns.End();
+            }
+        }
+    }
+
+    private sealed class Turns(string[] keys)
+    {
+        private readonly List<TaskCompletionSource> _ends = [];
+
+        public string[] Keys => keys;
+
+        public async Task TakeAsync(ChangeLeader leader)
+        {
+            foreach (var key in keys)
+            {
+                _ends.Add(new());
+                await leader.TakeTurnAsync(Encoding.Latin1.GetBytes(key), _ends[^1].Task).ConfigureAwait(false);
+            }
+        }
+
+        public void End() => _ends.ForEach(static end => end.SetResult());
+    }
+}
