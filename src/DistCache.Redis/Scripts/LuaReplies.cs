@@ -80,12 +80,16 @@ internal static class LuaReplies
         return ErrorOf(table) is { } error ? Line(ReplyKind.Error, error)
             : table["ok"].TryRead<string>(out var status) ? Line(ReplyKind.Text, status)
             : table["double"] is { Type: LuaValueType.Number } number ? Reply.Of(number.Number)
+            : table["big_number"].TryRead<string>(out var digits) ? Line(ReplyKind.Bulk, digits)
+            : table["verbatim_string"].Reference is LuaTable verbatim && IsVerbatim(verbatim) ? Convert(verbatim["string"])
             : table["map"].TryRead<LuaTable>(out var map)
                 ? Reply.Map([.. map.Pairs.SelectMany(static pair => new[] { pair.Key, pair.Value }).Select(Convert)])
             : table["set"].TryRead<LuaTable>(out var set)
                 ? new Reply(ReplyKind.Set, Items: [.. set.Pairs.Select(pair => Convert(pair.Key))])
             : Reply.Array([.. ItemsOf(table).Select(Convert)]);
     }
+
+    private static bool IsVerbatim(LuaTable table) => table["format"].Reference is string && table["string"].Reference is string;
 
     private static IEnumerable<LuaValue> ItemsOf(LuaTable table)
     {

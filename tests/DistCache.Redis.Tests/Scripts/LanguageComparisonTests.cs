@@ -91,6 +91,10 @@ internal sealed class LanguageComparisonTests
         );
 
     [Test]
+    public Task Reply_WithABigNumberOrVerbatimString_IsAStringAsInRedis() =>
+        CompareAsync("return {{big_number = '123'}, {verbatim_string = {format = 'txt', string = 'x'}}, {verbatim_string = {}}}");
+
+    [Test]
     public Task Tables_ChangedAtRandom_HaveTheLengthAndOrderOfRedis() =>
         CompareAsync([.. Enumerable.Range(0, 200).Select(static seed => $"-- Seed {seed}\n{RandomScript.ChangeTable(new Random(seed))}")]);
 

@@ -13,13 +13,15 @@ internal static partial class JsonFunctions
     public static readonly Library All = new()
     {
         { "null", LuaValue.JsonNull },
-        { "encode", static call => Write(LuaText.NewBuilder(), call.Any(0), depth: 1).ToString() },
-        { "decode", Decode },
+        { "encode", static call => Write(LuaText.NewBuilder(), WithOneArgument(call)[0], depth: 1).ToString() },
+        { "decode", static call => Decode(WithOneArgument(call)) },
     };
 
     /// <summary>A surrogate pair, or any other escape.</summary>
     [GeneratedRegex(@"\\u[dD][89abAB]..\\u....|\\u....|\\.")]
     private static partial Regex Escapes { get; }
+
+    private static LibraryCall WithOneArgument(LibraryCall call) => call.Count == 1 ? call : throw call.Bad(0, "expected 1 argument");
 
     private static StringBuilder Write(StringBuilder output, LuaValue value, int depth) =>
         value.Type switch
