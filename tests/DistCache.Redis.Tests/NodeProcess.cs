@@ -49,21 +49,25 @@ internal static class NodeProcess
             }
         };
         var hasApplication = Environment.GetEnvironmentVariable(WithApplication) is not null;
-        await using var nodes = await RedisNodes.StartAsync(1, seed: arguments.ElementAtOrDefault(1), register: (_, services) =>
-            services.Configure<DistCacheOptions>(options =>
-            {
-                options.Cluster.Name = arguments[0];
-                if (hasApplication)
+        await using var nodes = await RedisNodes.StartAsync(
+            1,
+            static options => options.LongestWaitForMemory = Timeout.InfiniteTimeSpan,
+            seed: arguments.ElementAtOrDefault(1),
+            register: (_, services) =>
+                services.Configure<DistCacheOptions>(options =>
                 {
-                    AllowLargeValues(options);
-                }
+                    options.Cluster.Name = arguments[0];
+                    if (hasApplication)
+                    {
+                        AllowLargeValues(options);
+                    }
 
-                if (arguments is [_, _, nameof(ClusterRole.Client)])
-                {
-                    (options.Cluster.Role, options.Cluster.Profile) = (ClusterRole.Client, ClusterProfile.Lan);
-                    options.Replication.Timeout = HangingClientTests.ReplicationTimeout;
-                }
-            })
+                    if (arguments is [_, _, nameof(ClusterRole.Client)])
+                    {
+                        (options.Cluster.Role, options.Cluster.Profile) = (ClusterRole.Client, ClusterProfile.Lan);
+                        options.Replication.Timeout = HangingClientTests.ReplicationTimeout;
+                    }
+                })
         );
         Console.WriteLine(nodes.PortOf(0));
         var ended = Task.Factory.StartNew(Console.In.ReadToEnd, TaskCreationOptions.LongRunning);

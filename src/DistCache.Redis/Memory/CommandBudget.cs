@@ -15,7 +15,7 @@ internal sealed class CommandBudget(long limitBytes)
     private long _usedBytes;
     private long _usedReserveBytes;
 
-    /// <summary>A third of the memory that the garbage collector may use. The ports of a process share it, as they share the heap.</summary>
+    /// <summary>A third of the memory that the garbage collector may use. All ports of the process share it.</summary>
     public static CommandBudget OfProcess { get; } = new(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 3);
 
     public long LimitBytes => limitBytes;
@@ -26,10 +26,12 @@ internal sealed class CommandBudget(long limitBytes)
     public long UsedBytes => Volatile.Read(ref _usedBytes) + Volatile.Read(ref _usedReserveBytes);
 
     /// <summary>
-    /// A transaction keeps its replies while it waits, so several transactions could fill the budget and wait for each other. Therefore only
+    /// A transaction keeps its replies while it waits, so several transactions could fill the budget and wait for each other. So only
     /// the transaction that has this turn may take memory beyond <see cref="AmpleBytes"/>.
     /// </summary>
     public SemaphoreSlim TransactionTurn { get; } = new(1);
+
+    public RecentLengths Lengths { get; } = new();
 
     public long AmpleBytes => limitBytes / 4;
 

@@ -50,7 +50,7 @@ internal sealed class CommandMemory(CommandBudget? budget, long admittedBytes = 
 
     public static RedisException Refusal => new("OOM nothing was changed: the command has to wait for memory");
 
-    /// <summary>Counts memory before it is allocated.</summary>
+    /// <summary>Counts memory before it is allocated. A negative number says that these bytes are garbage.</summary>
     /// <exception cref="RedisException">There is no room, and the run has not written yet.</exception>
     public void Take(long bytes)
     {
@@ -59,7 +59,7 @@ internal sealed class CommandMemory(CommandBudget? budget, long admittedBytes = 
             return;
         }
 
-        if (Interlocked.Add(ref _usedBytes, bytes) + _keptBytes is var needed && needed > _allowedBytes)
+        if (Interlocked.Add(ref _usedBytes, bytes) + _keptBytes is var needed && needed > _allowedBytes && bytes >= 0)
         {
             Grow(budget, needed);
         }
@@ -77,6 +77,11 @@ internal sealed class CommandMemory(CommandBudget? budget, long admittedBytes = 
 
     /// <summary>Everything that was taken since <see cref="UsedBytes"/> had this value is garbage, so the run may take it again.</summary>
     public void Rewind(long usedBytes) => Volatile.Write(ref _usedBytes, Math.Min(usedBytes, UsedBytes));
+
+    /// <summary>The length of a large value at its last read. It is capped, so that an outdated length cannot block its key.</summary>
+    public int GuessLength(ReadOnlyMemory<byte> key) => budget is null ? 0 : (int)Math.Min(budget.Lengths.Find(key), budget.AmpleBytes);
+
+    public void NoteLength(ReadOnlyMemory<byte> key, int length) => budget?.Lengths.Note(key, length);
 
     /// <summary>Must precede every write. From here on the run is not refused, so that it cannot stop half done.</summary>
     /// <exception cref="RedisException">The run has been refused.</exception>

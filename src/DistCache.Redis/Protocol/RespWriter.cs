@@ -52,7 +52,7 @@ internal static class RespWriter
         }
     }
 
-    /// <summary>Writes a large reply, and lets the caller send each piece, so that the output never has a copy of the whole reply.</summary>
+    /// <summary>Writes a large reply, and lets the caller send each piece, so that the output never has a whole copy.</summary>
     public static async ValueTask WriteInPiecesAsync(IBufferWriter<byte> output, Reply reply, bool isResp3, Func<Task> afterPiece)
     {
         if (reply.Items is { } items)

@@ -381,6 +381,8 @@ internal sealed class NodeStore(
             WithValue = withValue,
             IsForChange = isForChange,
             Admit = purpose == Purpose.Reply ? AdmitReply : Admit,
+            Reserve = Reserve,
+            GuessedLength = withValue ? Memory.GuessLength(key) : 0,
         };
 
         // A command that changes a value reads it first. That read is no hit or miss of the client.
@@ -393,6 +395,11 @@ internal sealed class NodeStore(
         if (isRecent && read.IsHit && value is null)
         {
             read = await node.Entries.ReadAsync(key, mode, CancellationToken.None).ConfigureAwait(false);
+        }
+
+        if (value is null && (mode.GuessedLength > 0 || read.Value is { Length: > CommandMemory.SmallBytes }))
+        {
+            Memory.NoteLength(key, read.Value is { Length: var length } ? length : 0);
         }
 
         node.Entries.ReadFailures.Apply(read.Failure);
@@ -413,6 +420,9 @@ internal sealed class NodeStore(
             }
             : new RedisEntry { IsUnknown = read.Verdict == ReadVerdict.Unknown };
     }
+
+    /// <summary>A hedged read has the answers of two owners at once.</summary>
+    private void Reserve(int length) => Memory.Take(2L * length);
 
     private void Admit(int length) => Memory.Take(length);
 

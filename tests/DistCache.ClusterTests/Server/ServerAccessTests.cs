@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.NetworkInformation;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
@@ -32,6 +33,22 @@ internal sealed class ServerAccessTests : ServerTest
     {
         WriteCertificate();
         return AssertFailsAsync($"serve {flags}", pattern);
+    }
+
+    [Test]
+    public async Task HttpPort_OnLocalhost_AnswersOnEachLoopbackAddress()
+    {
+        var server = await ServeAsync("--http localhost:0");
+        var hasIPv6 = IPGlobalProperties
+            .GetIPGlobalProperties()
+            .GetUnicastAddresses()
+            .Any(static own => own.Address.Equals(IPAddress.IPv6Loopback));
+        string[] hosts = hasIPv6 ? ["127.0.0.1", "[::1]"] : ["127.0.0.1"];
+        foreach (var host in hosts)
+        {
+            var there = server with { Url = new UriBuilder(server.Url) { Host = host }.Uri };
+            Assert.That((await there.GetAsync("status")).Code, Is.EqualTo(HttpStatusCode.OK), host);
+        }
     }
 
     [Test]

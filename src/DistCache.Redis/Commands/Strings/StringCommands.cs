@@ -167,7 +167,19 @@ internal static class StringCommands
 
     private static async ValueTask<Reply> GetManyAsync(CommandCall call)
     {
-        var reads = Enumerable.Range(1, call.Count - 1).Select(key => call.Store.ReadAsync(call[key]).AsTask()).ToArray();
+        var (memory, reads) = (call.Store.Memory, new List<Task<RedisEntry>>(call.Count - 1));
+        for (var key = 1; key < call.Count && !memory.IsRefused; key++)
+        {
+            var usedBytes = memory.UsedBytes;
+            reads.Add(call.Store.ReadAsync(call[key]).AsTask());
+
+            // Large values are fetched one at a time, because each takes twice its length on its way.
+            if (memory.UsedBytes - usedBytes > 2 * CommandMemory.SmallBytes)
+            {
+                await ((Task)reads[^1]).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+
         return Reply.Array([
             .. (await Task.WhenAll(reads).ConfigureAwait(false)).Select(static entry => Reply.Of((entry.Value as StringValue)?.Bytes)),
         ]);

@@ -34,6 +34,15 @@ internal readonly record struct ReadMode
 
     /// <summary>Gets the length of a value before an array is allocated for it. It may throw to refuse the value.</summary>
     public Action<int>? Admit { get; init; }
+
+    /// <summary>
+    /// Gets the length of this node's own copy before the owners are asked, because their answers arrive before <see cref="Admit"/> is
+    /// called. It may throw to refuse the read. It gets the negative length when the owners have answered.
+    /// </summary>
+    public Action<int>? Reserve { get; init; }
+
+    /// <summary><see cref="Reserve"/> gets at least this length, also if this node has no copy.</summary>
+    public int GuessedLength { get; init; }
 }
 
 /// <summary>What a read proves. <see cref="ReadJudge"/> decides that.</summary>
