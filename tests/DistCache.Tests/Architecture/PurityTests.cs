@@ -52,6 +52,7 @@ internal sealed class PurityTests
                 "DistCache/Transport/Codec/BodyReader.cs",
                 "DistCache/Transport/Codec/BodyWriter.cs",
                 "DistCache.Redis/Values/CollectionValue.cs",
+                "DistCache.Redis/Scripts/Libraries/MessagePackFunctions.cs",
             ],
             [],
             static use =>
