@@ -10,7 +10,7 @@ internal sealed class NodePorts : IDisposable
     {
         Channels = new ChannelHub(node);
         Clients = new ClientDirectory(node);
-        Pops = new ClusterPopGate(node);
+        Pops = new ClusterPopGate(node, TimeProvider.System);
         Scripts = new NodeScripts { Pops = Pops.Local };
         StoredScripts = new StoredScripts(node.Entries.Clock, node.Logger);
         ScriptExchange = new ScriptExchange(node, StoredScripts, Scripts);

@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
 using DistCache.Caches;
 using DistCache.Guarding;
+using DistCache.Membership;
+using DistCache.Protocol;
 using static DistCache.Redis.PortQuestions;
 
 namespace DistCache.Redis;
@@ -18,13 +20,20 @@ internal sealed class ClusterPopGate : IDisposable
     private const string EnterQuestion = "redis-ask:pop-enter";
     private const string LeaveQuestion = "redis-ask:pop-leave";
 
+    /// <summary>A node that is used before its host starts is a member before it has its port, so it is asked again.</summary>
+    private static readonly TimeSpan PortlessPause = TimeSpan.FromSeconds(5);
+
     private readonly NodeEntrance _node;
+    private readonly TimeProvider _time;
     private readonly IDisposable[] _listeners;
     private readonly ConcurrentDictionary<(string Sender, long Rank), TaskCompletionSource> _remotePops = new();
 
-    public ClusterPopGate(NodeEntrance node)
+    /// <summary>The members that have no gate, with the timestamp at which they said so.</summary>
+    private readonly ConcurrentDictionary<NodeIdentity, long> _portless = new();
+
+    public ClusterPopGate(NodeEntrance node, TimeProvider time)
     {
-        _node = node;
+        (_node, _time) = (node, time);
         _listeners =
         [
             node.Cluster.Listen(EnterQuestion, (_, question) => EnterAsync(question).Forget()),
@@ -39,22 +48,42 @@ internal sealed class ClusterPopGate : IDisposable
     {
         var (slots, rank) = (PopGate.SlotsOf(keys), (long)_node.Entries.Clock.Next());
         var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var ports = FindPorts();
         try
         {
             var question = Pack([ToField(rank), .. slots.Select(static slot => ToField(slot))]);
             var turn = Local.EnterPop(slots, (ulong)rank);
             var admitted = Task.WhenAny(turn.Admitted, HoldAsync(turn, ended.Task));
-            await Task.WhenAll(admitted, AskOthersAsync(_node, EnterQuestion, question)).ConfigureAwait(false);
+            await Task.WhenAll(admitted, AskToEnterAsync(ports, question)).ConfigureAwait(false);
             return await pop().ConfigureAwait(false);
         }
         finally
         {
             ended.SetResult();
-            AskOthersAsync(_node, LeaveQuestion, Pack(ToField(rank))).Forget();
+            Array.ForEach(ports, member => AskAsync(_node, member, LeaveQuestion, Pack(ToField(rank))).Forget());
         }
     }
 
+    /// <summary>The other members, except those that have just been found to have no Redis port.</summary>
+    public Member[] FindPorts()
+    {
+        foreach (var outdated in _portless.Where(member => _time.GetElapsedTime(member.Value) >= PortlessPause))
+        {
+            _portless.TryRemove(outdated);
+        }
+
+        return [.. _node.Topology.Current.Others.Where(member => !_portless.ContainsKey(member.Record.Identity))];
+    }
+
     public void Dispose() => Array.ForEach(_listeners, static listener => listener.Dispose());
+
+    private async Task AskToEnterAsync(Member[] ports, byte[] question)
+    {
+        await Task.WhenAll(ports.Select(member => AskAsync(_node, member, EnterQuestion, question, () => Skip(member))))
+            .ConfigureAwait(false);
+
+        void Skip(Member member) => _portless[member.Record.Identity] = _time.GetTimestamp();
+    }
 
     private async Task EnterAsync(ClusterMessage question)
     {

@@ -277,8 +277,8 @@ public sealed class DistCacheCluster
 
     internal ValueTask PublishBytesAsync(byte[] channel, ReadOnlyMemory<byte> message) => _messages.PublishBytesAsync(channel, message);
 
-    internal Task<byte[]?> TryRequestAsync(NodeIdentity to, string channel, byte[] message) =>
-        _messages.TryRequestAsync(to, channel, message);
+    internal Task<byte[]?> TryRequestAsync(NodeIdentity to, string channel, byte[] message, Action? unheard) =>
+        _messages.TryRequestAsync(to, channel, message, unheard);
 
     // Starts the node for a subscriber, as the first use of the cache does.
     private async Task JoinAsync()

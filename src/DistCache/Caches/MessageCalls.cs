@@ -117,7 +117,8 @@ internal sealed class MessageCalls(
     }
 
     /// <summary>A request of a started node. Null if no reply comes within <c>Replication.Timeout</c>, or a client hangs.</summary>
-    public async Task<byte[]?> TryRequestAsync(NodeIdentity to, string channel, byte[] message)
+    /// <remarks>Calls <paramref name="unheard"/> if the member has no listener for the channel.</remarks>
+    public async Task<byte[]?> TryRequestAsync(NodeIdentity to, string channel, byte[] message, Action? unheard)
     {
         using var expired = new TimeLimit(context.Replication.Timeout, time);
         try
@@ -133,6 +134,11 @@ internal sealed class MessageCalls(
             }
 
             var result = await request.ConfigureAwait(false);
+            if (result.Outcome == RequestOutcome.Unheard)
+            {
+                unheard?.Invoke();
+            }
+
             return result.Outcome == RequestOutcome.Replied ? result.Data : null;
         }
         catch (OperationCanceledException)
