@@ -148,13 +148,15 @@ internal static class LayerMap
             "OutputCache.OutputCacheHeader",
         ],
 
-        // Beyond the entrance, the port reads certificate files as the peer port does.
-        [Redis] = [.. Entrance, "Caches.NodeEntrance", "Caches.IPatchableCache", "Transport.ServerCertificate"],
+        // Beyond the entrance, the port reads certificate files and sizes as the node does.
+        [Redis] = [.. Entrance, "Caches.NodeEntrance", "Caches.IPatchableCache", "Transport.ServerCertificate", "Hosting.Units"],
         ["DistCache.Testing"] = [PublicTypes],
         ["DistCache.DistributedLock"] = [PublicTypes],
         ["DistCache.FusionCache"] = [PublicTypes],
         ["DistCache.SignalR"] = [PublicTypes],
-        ["DistCache.Server"] = [PublicTypes],
+
+        // The server compiles its own copy of this class.
+        ["DistCache.Server"] = [PublicTypes, $"{Redis}.ListeningSockets"],
     };
 
     private static readonly string[] PublicNamespaces =

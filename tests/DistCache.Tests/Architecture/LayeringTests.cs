@@ -61,7 +61,7 @@ internal sealed class LayeringTests
         Violations.AssertNone(
             from layer in LayerMap.MayUse
             from allowed in layer.Value
-            let index = LayerMap.MayUse.IndexOf(allowed.Split('.')[0])
+            let index = LayerMap.MayUse.IndexOf(allowed.Contains('.') ? allowed[..allowed.LastIndexOf('.')] : allowed)
             where allowed != LayerMap.PublicTypes && (index < 0 || index >= LayerMap.MayUse.IndexOf(layer.Key))
             select $"{layer.Key} lists {allowed}, which is not a lower layer."
         );
