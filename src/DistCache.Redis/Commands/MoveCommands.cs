@@ -32,20 +32,28 @@ internal static class MoveCommands
 
     private static bool HasOneKey(CommandCall call) => BytesComparer.Instance.Equals(call[1], call[2]);
 
+    private static bool HasCommits(CommandCall call) => call.Node.Entries.FindMemberWithout(PeerFeatures.Commits) is null;
+
     /// <summary>Runs a move in its turn. Inside a script, the script's commit stores the move.</summary>
-    private static ValueTask<Reply> InTurnAsync(CommandCall call, bool readsTarget, Func<Move, ValueTask<Reply>> steps) =>
+    private static ValueTask<Reply> InTurnAsync(CommandCall call, bool movesElement, Func<Move, ValueTask<Reply>> steps) =>
         call.Store.RunExclusivelyAsync([call[1], call[2]], async () =>
-            await TryCommitAsync(call, readsTarget, steps).ConfigureAwait(false) ?? await steps(new Move(call)).ConfigureAwait(false)
+            await TryCommitAsync(call, movesElement, steps).ConfigureAwait(false) ?? await RunStepsAsync(call, movesElement, steps).ConfigureAwait(false)
         );
 
+    /// <summary>An element in the target cannot always be taken back, so no other client may take it from the source meanwhile.</summary>
+    private static ValueTask<Reply> RunStepsAsync(CommandCall call, bool movesElement, Func<Move, ValueTask<Reply>> steps) =>
+        movesElement && call.Store is NodeStore store && HasCommits(call)
+            ? store.RunReservedAsync(call[1], call[2], reserved => steps(new Move(call.With(reserved)) { IsReserved = true }))
+            : steps(new Move(call));
+
     /// <summary>Runs the steps on staged entries, and stores both keys together. Null if they cannot be stored together.</summary>
-    private static async ValueTask<Reply?> TryCommitAsync(CommandCall call, bool readsTarget, Func<Move, ValueTask<Reply>> steps)
+    private static async ValueTask<Reply?> TryCommitAsync(CommandCall call, bool movesElement, Func<Move, ValueTask<Reply>> steps)
     {
         if (
             call.Store is not NodeStore
             || HasOneKey(call)
             || !HasOneSlot(call)
-            || call.Node.Entries.FindMemberWithout(PeerFeatures.Commits) is not null
+            || !HasCommits(call)
         )
         {
             return null;
@@ -56,7 +64,7 @@ internal static class MoveCommands
         {
             call.Store.Memory.Rewind(usedBytes);
             var staged = new StagingStore(call.Store, budget: null) { IsRetry = attempt > 0 };
-            await staged.FetchAsync(call[2], withValue: readsTarget).ConfigureAwait(false);
+            await staged.FetchAsync(call[2], withValue: movesElement).ConfigureAwait(false);
             await staged.FetchAsync(call[1], withValue: true).ConfigureAwait(false);
             var reply = await steps(new Move(call.With(staged))).ConfigureAwait(false);
             var outcome = staged.HasWrites ? await staged.CommitTogetherAsync().ConfigureAwait(false) : CommitOutcome.Stored;
@@ -91,7 +99,7 @@ internal static class MoveCommands
 
         // Workers that poll an empty list take no lock.
         return (await call.InspectAsync<ListValue>(static list => Reply.Of(!list.IsEmpty)).ConfigureAwait(false)).Number == 1
-            ? await InTurnAsync(call, readsTarget: true, move => PushThenRemoveAsync(move, fromLeft, toLeft)).ConfigureAwait(false)
+            ? await InTurnAsync(call, movesElement: true, move => PushThenRemoveAsync(move, fromLeft, toLeft)).ConfigureAwait(false)
             : Reply.Null;
 
         (bool, Reply) Rotate(ListValue list)
@@ -115,8 +123,8 @@ internal static class MoveCommands
 
             await call.ChangeAsync<ListValue>(list => Push(list, item), key: 2).ConfigureAwait(false);
             if (
-                (await RemoveAsync(item).ConfigureAwait(false)).Number == 1
-                || (await FinishAsync(() => call.Store.UpdateAsync(call[2], UndoPush)).ConfigureAwait(false)).Number == 0
+                (await RemoveAsync(key: 1, item, fromLeft).ConfigureAwait(false)).Number == 1
+                || !await TryUndoAsync(item).ConfigureAwait(false)
             )
             {
                 return item;
@@ -133,8 +141,14 @@ internal static class MoveCommands
             return (true, item);
         }
 
-        ValueTask<Reply> RemoveAsync(Reply item) =>
-            FinishAsync(() => call.CountChangesAsync<ListValue>(list => list.RemoveAt(list.Find(item.Bytes, fromLeft).Take(1))));
+        ValueTask<Reply> RemoveAsync(int key, Reply item, bool isLeft) =>
+            FinishAsync(() => call.CountChangesAsync<ListValue>(list => list.RemoveAt(list.Find(item.Bytes, isLeft).Take(1)), key));
+
+        async ValueTask<bool> TryUndoAsync(Reply item)
+        {
+            var undoing = move.IsReserved ? FinishAsync(() => call.Store.UpdateAsync(call[2], UndoPush)) : RemoveAsync(key: 2, item, toLeft);
+            return (await undoing.ConfigureAwait(false)).Number == 1 || !move.IsReserved;
+        }
 
         // Another command has taken the item from the source. If the target has changed too, an equal item there may be another client's.
         (RedisUpdate?, Reply) UndoPush(RedisEntry held)
@@ -151,11 +165,12 @@ internal static class MoveCommands
 
     private static async ValueTask<Reply> MoveMemberAsync(CommandCall call) =>
         (await call.InspectAsync<SetValue>(static set => Reply.Of(!set.IsEmpty)).ConfigureAwait(false)).Number == 1
-            ? await InTurnAsync(call, readsTarget: true, static move => AddThenRemoveAsync(move.Call)).ConfigureAwait(false)
+            ? await InTurnAsync(call, movesElement: true, AddThenRemoveAsync).ConfigureAwait(false)
             : Reply.Zero;
 
-    private static async ValueTask<Reply> AddThenRemoveAsync(CommandCall call)
+    private static async ValueTask<Reply> AddThenRemoveAsync(Move move)
     {
+        var call = move.Call;
         var found = await call.InspectAsync<SetValue>(set => set.IsEmpty ? Reply.Null : Reply.Of(set.IndexOf(call[3]) >= 0))
             .ConfigureAwait(false);
         var isFound = found.Number == 1;
@@ -165,18 +180,26 @@ internal static class MoveCommands
         }
 
         // Redis checks the type of the target even if the source lacks the member.
-        await call.CountChangesAsync<SetValue>(set => isFound ? set.Add([call[3]]) : 0, key: 2).ConfigureAwait(false);
-        if (isFound)
+        var added = await call.CountChangesAsync<SetValue>(set => isFound ? set.Add([call[3]]) : 0, key: 2).ConfigureAwait(false);
+        var removed = isFound ? await RemoveAsync(key: 1).ConfigureAwait(false) : Reply.Zero;
+        if (move.IsReserved)
         {
-            // The addition is never undone: another client may have added the same member since, which leaves no trace in the target.
-            await FinishAsync(() => call.CountChangesAsync<SetValue>(set => set.Remove([call[3]]))).ConfigureAwait(false);
+            // The addition stays: another client may have added the same member since, which leaves no trace in the target.
+            return Reply.Of(isFound);
         }
 
-        return Reply.Of(isFound);
+        if (added.Number > removed.Number)
+        {
+            await RemoveAsync(key: 2).ConfigureAwait(false);
+        }
+
+        return removed;
+
+        ValueTask<Reply> RemoveAsync(int key) => FinishAsync(() => call.CountChangesAsync<SetValue>(set => set.Remove([call[3]]), key));
     }
 
     private static ValueTask<Reply> RenameAsync(CommandCall call, bool replaces) =>
-        InTurnAsync(call, readsTarget: false, move => CopyThenRemoveAsync(move, replaces));
+        InTurnAsync(call, movesElement: false, move => CopyThenRemoveAsync(move, replaces));
 
     private static async ValueTask<Reply> CopyThenRemoveAsync(Move move, bool replaces)
     {
@@ -284,6 +307,12 @@ internal static class MoveCommands
         public Move(CommandCall call) => Call = call.Store is NodeStore store ? call.With(store.Reporting(NoteWrite)) : call;
 
         public CommandCall Call { get; }
+
+        /// <summary>
+        /// Only a delayed move can lose its element to another client. Beside a node of release 0.3 any move can, and then removes an
+        /// equal element from the target, as that release does.
+        /// </summary>
+        public bool IsReserved { get; init; }
 
         /// <summary>The version of the last write. Staged entries have none, and no other client can change them.</summary>
         public EntryVersion TargetVersion { get; private set; }

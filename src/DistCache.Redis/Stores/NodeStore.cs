@@ -37,6 +37,7 @@ internal sealed class NodeStore(
     private readonly StrongBox<long> _unsentBytes = new();
     private CommandMemory _memory = CommandMemory.Unlimited;
     private Action<ReadOnlyMemory<byte>, EntryVersion>? _written;
+    private KeyReservation? _reservation;
 
     /// <summary>The part of <see cref="UnsentBytes"/> that this store's command has added.</summary>
     private long _ownUnsentBytes;
@@ -102,6 +103,30 @@ internal sealed class NodeStore(
         return store;
     }
 
+    /// <summary>Runs a move while the other updates of its source wait, and the updates of its target in this process.</summary>
+    public async ValueTask<Reply> RunReservedAsync(ReadOnlyMemory<byte> source, ReadOnlyMemory<byte> target, Func<NodeStore, ValueTask<Reply>> move)
+    {
+        // The queues come first, because a command that waits for the reservation keeps its queue. Their order prevents a deadlock.
+        var queues = new[] { source, target }.Select(QueueIndexOf).Distinct().Order().Select(index => Queues[index]).ToList();
+        var store = ForCommand(_memory);
+        var reservation = store._reservation = new(node, source);
+        foreach (var queue in queues)
+        {
+            await queue.WaitAsync().ConfigureAwait(false);
+        }
+
+        try
+        {
+            await reservation.BeginAsync().ConfigureAwait(false);
+            return await move(store).ConfigureAwait(false);
+        }
+        finally
+        {
+            queues.ForEach(static queue => queue.Release());
+            await reservation.EndAsync().ConfigureAwait(false);
+        }
+    }
+
     /// <summary>The same entries for the commands of a transaction.</summary>
     /// <exception cref="WatchException">Thrown by the first write to a key that has changed.</exception>
     public NodeStore Watching(ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion> versions) => new(node, Time, versions, _recent);
@@ -149,6 +174,12 @@ internal sealed class NodeStore(
     )
     {
         Check(key.Span);
+        if (condition == ChangeCondition.Version && _reservation?.TryUse(key) == true)
+        {
+            KeyChange change = new(key, expected, new RedisUpdate(value, lifetime));
+            return await CommitAsync([change], reservesRetry: false).ConfigureAwait(false) == CommitOutcome.Stored;
+        }
+
         var isWatched = TryGetWatched(key, out var version);
         if (isWatched && condition == ChangeCondition.Absent && version != default)
         {
@@ -293,6 +324,9 @@ internal sealed class NodeStore(
         var held = await ReadCertainlyAsync(key, isUse: true, withValue).ConfigureAwait(false);
         return TryGetWatched(key, out var version) && held.Version != version ? throw new WatchException() : held;
     }
+
+    /// <inheritdoc/>
+    protected override SemaphoreSlim? QueueOf(ReadOnlyMemory<byte> key) => _reservation is null ? base.QueueOf(key) : null;
 
     /// <summary>The version that a watched key must have, until this transaction has written it.</summary>
     private bool TryGetWatched(ReadOnlyMemory<byte> key, out EntryVersion version)

@@ -88,7 +88,7 @@ internal abstract class RedisStore(TimeProvider time)
     )
     {
         var queue = QueueOf(key);
-        await queue.WaitAsync(Cancellation).ConfigureAwait(false);
+        await (queue?.WaitAsync(Cancellation) ?? Task.CompletedTask).ConfigureAwait(false);
         try
         {
             var usedBytes = Memory.UsedBytes;
@@ -128,7 +128,7 @@ internal abstract class RedisStore(TimeProvider time)
         }
         finally
         {
-            queue.Release();
+            queue?.Release();
         }
     }
 
@@ -166,7 +166,10 @@ internal abstract class RedisStore(TimeProvider time)
     public virtual ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue) =>
         ReadAsync(key, withValue: withValue);
 
-    protected SemaphoreSlim QueueOf(ReadOnlyMemory<byte> key) => Queues[(uint)BytesComparer.Instance.GetHashCode(key) % Queues.Length];
+    /// <summary>Null if this store's command has entered its queues already.</summary>
+    protected virtual SemaphoreSlim? QueueOf(ReadOnlyMemory<byte> key) => Queues[QueueIndexOf(key)];
+
+    protected long QueueIndexOf(ReadOnlyMemory<byte> key) => (uint)BytesComparer.Instance.GetHashCode(key) % Queues.Length;
 
     private static (RedisUpdate? Next, Reply Reply) Increment(RedisEntry held, long by)
     {
