@@ -37,7 +37,8 @@ internal static class MoveCommands
     /// <summary>Runs a move in its turn. Inside a script, the script's commit stores the move.</summary>
     private static ValueTask<Reply> InTurnAsync(CommandCall call, bool movesElement, Func<Move, ValueTask<Reply>> steps) =>
         call.Store.RunExclusivelyAsync([call[1], call[2]], async () =>
-            await TryCommitAsync(call, movesElement, steps).ConfigureAwait(false) ?? await RunStepsAsync(call, movesElement, steps).ConfigureAwait(false)
+            await TryCommitAsync(call, movesElement, steps).ConfigureAwait(false)
+            ?? await RunStepsAsync(call, movesElement, steps).ConfigureAwait(false)
         );
 
     /// <summary>An element in the target cannot always be taken back, so no other client may take it from the source meanwhile.</summary>
@@ -49,12 +50,7 @@ internal static class MoveCommands
     /// <summary>Runs the steps on staged entries, and stores both keys together. Null if they cannot be stored together.</summary>
     private static async ValueTask<Reply?> TryCommitAsync(CommandCall call, bool movesElement, Func<Move, ValueTask<Reply>> steps)
     {
-        if (
-            call.Store is not NodeStore
-            || HasOneKey(call)
-            || !HasOneSlot(call)
-            || !HasCommits(call)
-        )
+        if (call.Store is not NodeStore || HasOneKey(call) || !HasOneSlot(call) || !HasCommits(call))
         {
             return null;
         }
@@ -146,7 +142,9 @@ internal static class MoveCommands
 
         async ValueTask<bool> TryUndoAsync(Reply item)
         {
-            var undoing = move.IsReserved ? FinishAsync(() => call.Store.UpdateAsync(call[2], UndoPush)) : RemoveAsync(key: 2, item, toLeft);
+            var undoing = move.IsReserved
+                ? FinishAsync(() => call.Store.UpdateAsync(call[2], UndoPush))
+                : RemoveAsync(key: 2, item, toLeft);
             return (await undoing.ConfigureAwait(false)).Number == 1 || !move.IsReserved;
         }
 

@@ -104,7 +104,11 @@ internal sealed class NodeStore(
     }
 
     /// <summary>Runs a move while the other updates of its source wait, and the updates of its target in this process.</summary>
-    public async ValueTask<Reply> RunReservedAsync(ReadOnlyMemory<byte> source, ReadOnlyMemory<byte> target, Func<NodeStore, ValueTask<Reply>> move)
+    public async ValueTask<Reply> RunReservedAsync(
+        ReadOnlyMemory<byte> source,
+        ReadOnlyMemory<byte> target,
+        Func<NodeStore, ValueTask<Reply>> move
+    )
     {
         // The queues come first, because a command that waits for the reservation keeps its queue. Their order prevents a deadlock.
         var queues = new[] { source, target }.Select(QueueIndexOf).Distinct().Order().Select(index => Queues[index]).ToList();

@@ -6,7 +6,10 @@ namespace DistCache.Simulation.Commits;
 public sealed class MoveRaceScenarios
 {
     [Test]
-    public void Item_ThatIsTakenWhileAWorkerAcknowledgesAnother_IsNotMovedToo([Values("RPOP a", "LREM a 1 x")] string take, [Values] bool hasCommits)
+    public void Item_ThatIsTakenWhileAWorkerAcknowledgesAnother_IsNotMovedToo(
+        [Values("RPOP a", "LREM a 1 x")] string take,
+        [Values] bool hasCommits
+    )
     {
         using var port = new PortCluster(new(2, clients: 1), hasCommits);
         port.Ask("RPUSH a x", "RPUSH {k}b done");

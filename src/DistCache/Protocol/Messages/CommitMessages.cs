@@ -132,8 +132,10 @@ internal sealed record CommitCopyRequest(IReadOnlyList<CommitCopy> Copies) : Pee
 /// <summary>The reply to each copy, in their order. Empty if the receiver lacks room or the base of a patch, and stored nothing.</summary>
 internal sealed record CommitCopyReply(IReadOnlyList<ReplicateReply> Replies) : PeerReply;
 
-/// <summary>Asks which versions of these keys the receiver holds.</summary>
-internal sealed record VersionsRequest(IReadOnlyList<ReadOnlyMemory<byte>> Keys) : PeerRequest
+/// <summary>Asks which versions of these keys the receiver holds, and whether it has room for their new values.</summary>
+/// <param name="Keys">The keys of a commit.</param>
+/// <param name="Lengths">The length of each key's new value; 0 if it gets none.</param>
+internal sealed record VersionsRequest(IReadOnlyList<ReadOnlyMemory<byte>> Keys, IReadOnlyList<int> Lengths) : PeerRequest
 {
     public CommitSize Size => CommitSize.Of(Keys.Select(static key => (key, default(CommitValue))));
 
@@ -142,5 +144,5 @@ internal sealed record VersionsRequest(IReadOnlyList<ReadOnlyMemory<byte>> Keys)
     public override TimeSpan ExtraTime => Size.ExtraTime;
 }
 
-/// <summary>The version of each key's entry or tombstone; default for none.</summary>
-internal sealed record VersionsReply(IReadOnlyList<EntryVersion> Versions) : PeerReply;
+/// <summary>The version of each key's entry or tombstone, or default for none, and whether the new values fit.</summary>
+internal sealed record VersionsReply(IReadOnlyList<EntryVersion> Versions, bool HasRoom) : PeerReply;

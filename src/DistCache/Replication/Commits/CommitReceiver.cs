@@ -8,7 +8,8 @@ namespace DistCache.Replication;
 /// <summary>A replica's side of a commit.</summary>
 internal sealed class CommitReceiver(NodeContext context, ReplicaWriteHandler replicaWrites)
 {
-    public VersionsReply Handle(VersionsRequest request) => new([.. request.Keys.Select(key => context.Store.VersionOf(key.Span))]);
+    public VersionsReply Handle(VersionsRequest request) =>
+        new([.. request.Keys.Select(key => context.Store.VersionOf(key.Span))], HasRoomFor(request));
 
     public async ValueTask<PeerReply> HandleAsync(NodeIdentity from, CommitCopyRequest request)
     {
@@ -18,6 +19,17 @@ internal sealed class CommitReceiver(NodeContext context, ReplicaWriteHandler re
             )
             .ConfigureAwait(false);
         return new CommitCopyReply(replies);
+    }
+
+    private bool HasRoomFor(VersionsRequest request)
+    {
+        // Only the lengths of these values matter.
+        var blank = ValueBufferPool.Rent(request.Lengths.Append(1).Max());
+        var info = new EntryInfo(default, Expiration.None, 0, EntryFlags.None);
+        var entries = request.Keys.Zip(request.Lengths, (key, length) => (key, info, Value: new ReadOnlyMemory<byte>(blank, 0, length)));
+        var hasRoom = context.Store.HasRoomFor(entries.Where(static entry => !entry.Value.IsEmpty), Admission.Copy);
+        ValueBufferPool.Return(blank);
+        return hasRoom;
     }
 
     /// <summary>Stores all copies or none. They count as temporary, so that a new slot map cannot refuse a part of them.</summary>

@@ -50,7 +50,13 @@ internal sealed class CommitRound(
 
         Key[] keys = [.. request.Parts.Select(part => new Key(part, presentOf(part.Key)))];
         var replicas = routing.SlotMap.Owners(slot).ToArray().Select(owner => routing[owner]).Where(owner => !routing.IsSelf(owner));
-        await Task.WhenAll(replicas.Select(replica => CompareAsync(replica, keys, routing))).ConfigureAwait(false);
+        var haveRoom = await Task.WhenAll(replicas.Select(replica => CompareAsync(replica, keys, routing))).ConfigureAwait(false);
+        if (haveRoom.Contains(false))
+        {
+            // Repair would bring that replica the removals without the values, and a crash of this node would then lose both.
+            return refusal with { Outcome = ChangeOutcome.TooLarge };
+        }
+
         foreach (var batch in keys.Chunk(ReadsAtOnce))
         {
             if ((await Task.WhenAll(batch.Select(key => TryReadAsync(key, routing, role))).ConfigureAwait(false)).Contains(false))
@@ -76,14 +82,18 @@ internal sealed class CommitRound(
     }
 
     /// <summary>A silent replica is no obstacle: with its lease, a primary has had all acknowledged writes.</summary>
-    private async Task CompareAsync(Member replica, Key[] keys, RoutingSnapshot routing)
+    /// <returns>False if the replica lacks room for the values.</returns>
+    private async Task<bool> CompareAsync(Member replica, Key[] keys, RoutingSnapshot routing)
     {
         if (!context.PeerClient.IsUsable(replica) || stalled.WatchOf(replica, routing) is { IsPassedOver: true })
         {
-            return;
+            return true;
         }
 
-        var request = new VersionsRequest([.. keys.Select(static key => key.Present.Key)]);
+        var request = new VersionsRequest(
+            [.. keys.Select(static key => key.Present.Key)],
+            [.. keys.Select(static key => key.Part.Value.Length)]
+        );
         var timeout = context.Replication.Timeouts.ReplicaReply;
         if (
             await stalled.SendAsync(replica, request, routing, timeout, CancellationToken.None).ConfigureAwait(false) is VersionsReply reply
@@ -96,7 +106,11 @@ internal sealed class CommitRound(
                     key.Present.Compare(replica, version);
                 }
             }
+
+            return reply.HasRoom;
         }
+
+        return true;
     }
 
     /// <summary>False also if an earlier owner answers, because that owner may lead changes of the key at the same time.</summary>

@@ -151,7 +151,7 @@ internal static class SampleMessages
             Deadline = 9,
         };
         yield return new CommitCopyRequest([new(part.Key, Version, Remaining, EntryFlags.None, Version.Previous(), part.Value)]);
-        yield return new VersionsRequest([part.Key, default]);
+        yield return new VersionsRequest([part.Key, default], [70_000, 0]);
         yield return new PatchCopyRequest(
             new ChangeCopyRequest(Entry with { Value = default }, Version, Table, false),
             patch,
@@ -201,7 +201,7 @@ internal static class SampleMessages
         }
 
         yield return new CommitCopyReply([new(ReplicateOutcome.Older, Version, Table)]);
-        yield return new VersionsReply([Version, default]);
+        yield return new VersionsReply([Version, default], HasRoom: true);
         yield return new ChangeReply(ChangeOutcome.Changed, Table) { Versions = [Version] };
 
         yield return new ChangeReply(Enum.GetValues<ChangeOutcome>().Max(), Table, Version, Number: -1)

@@ -39,13 +39,24 @@ internal static class CommitFormats
         MessageFormat.Request<VersionsRequest>(
             MessageKind.Versions,
             answeredBy: MessageKind.VersionsReply,
-            write: (ref writer, request) => writer.List(request.Keys, static (ref writer, key) => writer.Write(key.Span)),
-            read: (ref reader) => new(reader.ReadList(static (ref reader) => reader.ReadKey(), CommitSize.MaximumKeys))
+            write: (ref writer, request) =>
+                writer
+                    .List(request.Keys, static (ref writer, key) => writer.Write(key.Span))
+                    .List(request.Lengths, static (ref writer, length) => writer.Write(length)),
+            read: (ref reader) =>
+                new(
+                    reader.ReadList(static (ref reader) => reader.ReadKey(), CommitSize.MaximumKeys),
+                    reader.ReadList(PatchFormats.ReadLength, CommitSize.MaximumKeys)
+                )
         ),
         MessageFormat.Reply<VersionsReply>(
             MessageKind.VersionsReply,
-            write: (ref writer, reply) => WriteVersions(ref writer, reply.Versions),
-            read: (ref reader) => new(ReadVersions(ref reader))
+            write: (ref writer, reply) =>
+            {
+                WriteVersions(ref writer, reply.Versions);
+                writer.Write(reply.HasRoom);
+            },
+            read: (ref reader) => new(ReadVersions(ref reader), reader.ReadBoolean())
         ),
     ];
 
