@@ -55,6 +55,9 @@ public sealed class RedisPortOptions
     /// </summary>
     public bool AllowScripts { get; set; } = true;
 
+    /// <summary>A script that has run for this long gets an error.</summary>
+    internal TimeSpan LongestScriptRun { get; set; } = TimeSpan.FromSeconds(5);
+
     /// <summary>A command that has stood in line for memory for this long gets an error.</summary>
     internal TimeSpan LongestWaitForMemory { get; set; } = TimeSpan.FromSeconds(30);
 

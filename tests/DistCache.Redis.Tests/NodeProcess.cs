@@ -51,7 +51,11 @@ internal static class NodeProcess
         var hasApplication = Environment.GetEnvironmentVariable(WithApplication) is not null;
         await using var nodes = await RedisNodes.StartAsync(
             1,
-            static options => options.LongestWaitForMemory = Timeout.InfiniteTimeSpan,
+            static options =>
+            {
+                options.LongestWaitForMemory = Timeout.InfiniteTimeSpan;
+                options.LongestScriptRun = new RedisPortOptions().LongestScriptRun;
+            },
             seed: arguments.ElementAtOrDefault(1),
             register: (_, services) =>
                 services.Configure<DistCacheOptions>(options =>

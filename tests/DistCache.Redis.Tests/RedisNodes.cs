@@ -130,7 +130,12 @@ internal sealed class RedisNodes : IAsyncDisposable
         });
         if (listen is not null)
         {
-            builder.Services.AddDistCacheRedisPort(listen, configure);
+            builder.Services.AddDistCacheRedisPort(listen, options =>
+            {
+                // On a loaded machine, an ordinary script can reach the default limit.
+                options.LongestScriptRun = Wait.DefaultTimeout;
+                configure?.Invoke(options);
+            });
         }
 
         register?.Invoke(_hosts.Count, builder.Services);

@@ -40,7 +40,9 @@ internal static class ScriptCommands
             return Reply.One;
         }
 
-        return await new ScriptTransaction(script, call, scripts).RunAsync().ConfigureAwait(false);
+        return await new ScriptTransaction(script, call, scripts, call.Client.Port.Options.LongestScriptRun)
+            .RunAsync()
+            .ConfigureAwait(false);
     }
 
     /// <summary><c>EVAL script 1 key absexp sldexp expire data</c>, which becomes one write with the right expiration.</summary>

@@ -36,10 +36,10 @@ internal sealed class NodeScripts
     public SemaphoreSlim TurnOf(ReadOnlyMemory<byte> key) => _turns[(uint)BytesComparer.Instance.GetHashCode(key) % _turns.Length];
 
     /// <summary>Runs a function on a script thread, with a new budget that <see cref="TryKill"/> can end.</summary>
-    public Task<T> RunAsync<T>(Func<ScriptBudget, T> run) =>
+    public Task<T> RunAsync<T>(TimeSpan longestRun, Func<ScriptBudget, T> run) =>
         ScriptThreads.RunAsync(() =>
         {
-            using var budget = new ScriptBudget();
+            using var budget = new ScriptBudget(longestRun);
             _running[budget] = true;
             try
             {

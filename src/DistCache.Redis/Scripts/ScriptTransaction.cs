@@ -9,7 +9,7 @@ namespace DistCache.Redis.Scripts;
 /// One call of a script: runs it against a <see cref="StagingStore"/> and commits, until no other client has written in between. A run
 /// that has used several keys commits under the locks of their slots, whether or not the client has declared these keys.
 /// </summary>
-internal sealed class ScriptTransaction(Script script, CommandCall call, NodeScripts scripts)
+internal sealed class ScriptTransaction(Script script, CommandCall call, NodeScripts scripts, TimeSpan longestRun)
 {
     /// <summary>
     /// The primary of a hot key would win every race against the other nodes. So a script that has lost this often takes the slot's lock,
@@ -79,7 +79,7 @@ internal sealed class ScriptTransaction(Script script, CommandCall call, NodeScr
     {
         for (; Stopwatch.GetElapsedTime(_startedAt) < LongestWait; _conflicts++)
         {
-            var (store, reply, messages) = _attempt ??= await scripts.RunAsync(Run).ConfigureAwait(false);
+            var (store, reply, messages) = _attempt ??= await scripts.RunAsync(longestRun, Run).ConfigureAwait(false);
             if ((store.Keys.Count > 1 || _conflicts >= ConflictsBeforeLock) && !store.Keys.All(_locked.Contains))
             {
                 _locked = new(_declared.Concat(store.Keys), BytesComparer.Instance);

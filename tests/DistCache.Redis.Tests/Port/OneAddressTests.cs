@@ -84,8 +84,8 @@ internal sealed class OneAddressTests
         using var killed = new ManualResetEventSlim();
         var scripts = nodes.Hosts[0].Services.GetRequiredService<NodePorts>().Scripts;
 
-        // A real script could reach its time limit first on a busy machine.
-        var running = scripts.RunAsync(budget =>
+        // A real loop would hold up the heavy scripts of other tests.
+        var running = scripts.RunAsync(Wait.DefaultTimeout, budget =>
         {
             killed.Wait(Wait.DefaultTimeout);
             budget.Check();

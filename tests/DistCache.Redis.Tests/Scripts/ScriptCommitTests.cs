@@ -97,7 +97,7 @@ internal sealed class ScriptCommitTests
     private static async Task RunAsync(string source, RedisStore store)
     {
         var call = new CommandCall(CommandTable.Find("eval"u8)!, [default, Reply.Of(source).Bytes, "0"u8.ToArray()], store, NoClient);
-        await new ScriptTransaction(Script.Compile(call[1].Span), call, new NodeScripts()).RunAsync();
+        await new ScriptTransaction(Script.Compile(call[1].Span), call, new NodeScripts(), Wait.DefaultTimeout).RunAsync();
     }
 
     /// <summary>The commands of these scripts only pass their client on.</summary>
