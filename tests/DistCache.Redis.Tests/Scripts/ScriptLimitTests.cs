@@ -54,10 +54,14 @@ internal sealed class ScriptLimitTests
     [TestCase(Megabyte + "s = s .. 'y' local function f() s:gsub('y', f) end f()")]
     [TestCase("local s = ('x'):rep(4000) for i = 1, 1e9 do redis.call('get', s .. i) end")]
     [TestCase(Megabyte + "return s:rep(9):match(('('):rep(30) .. '.*' .. (')'):rep(30))")]
+    [TestCase(Megabyte + "local function f() local t = {s .. 1} table.foreach(t, function(k, v) v, t[k] = nil f() end) end f()")]
+    [TestCase(Megabyte + "local function f() local t = {1, s .. 1} table.sort(t, function(v) v, t[2] = nil f() end) end f()")]
+    [TestCase(Megabyte + "local function f() local k = s .. 1 setmetatable({}, {__newindex = function() k = nil f() end})[k] = 1 end f()")]
     public async Task Script_AllocatingGigabytes_GetsAnError(string source) => Assert.That(await RunAsync(source), Does.Match(MemoryError));
 
     [TestCase(Megabyte + "s = s:rep(8) for i = 1, 30 do local copy = s .. i end")]
     [TestCase(Megabyte + "local function f(n, x) x = s .. n x = nil if n > 0 then f(n - 1, s .. n) end end f(150)")]
+    [TestCase("local s = ('x'):rep(1e7) setmetatable({}, {__call = function(o, n, x) x = nil if n > 0 then o(n - 1, s .. n) end end})(20)")]
     public async Task Script_MakingMoreGarbageThanTheHeapHolds_StaysWithinTheHeap(string source) =>
         Assert.That(await AskAsync("EVAL", $"{source} return 1", "0"), Does.Match("^:1$|limit of time"));
 

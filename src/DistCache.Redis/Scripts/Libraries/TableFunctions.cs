@@ -94,7 +94,7 @@ internal static class TableFunctions
     /// <summary>Stops at the first result that is not nil.</summary>
     private static LuaValue[] Visit(IEnumerable<(LuaValue Key, LuaValue Value)> pairs, LuaValue visitor)
     {
-        var results = pairs.Select(pair => Sandbox.Current.Call(visitor, pair.Key, pair.Value).FirstOrDefault());
+        var results = pairs.Select(pair => Sandbox.Current.Stack.CallHolding(visitor, pair.Key, pair.Value));
         return [.. results.Where(static result => !result.IsNil).Take(1)];
     }
 }

@@ -80,6 +80,6 @@ internal sealed class TableSort(LuaTable table, LuaValue order)
     private bool IsLess(LuaValue left, LuaValue right)
     {
         _sandbox.Budget.Step();
-        return order.IsNil ? Operators.IsLess(left, right) : _sandbox.Call(order, left, right).FirstOrDefault().ToBoolean();
+        return order.IsNil ? Operators.IsLess(left, right) : _sandbox.Stack.CallHolding(order, left, right).ToBoolean();
     }
 }

@@ -9,7 +9,7 @@ internal sealed class CallStack(ScriptBudget budget)
 
     /// <summary>A library function has no frame.</summary>
     private readonly List<(Frame? Frame, LuaValue Function, LuaValue[] Arguments)> _calls = [];
-    private readonly List<object> _held = [];
+    private readonly List<object?> _held = [];
 
     /// <summary>The current line of the innermost function of the script.</summary>
     public int Line => _calls.FindLast(static call => call.Frame is not null).Frame?.Instruction.Line ?? 1;
@@ -52,6 +52,20 @@ internal sealed class CallStack(ScriptBudget budget)
         }
     }
 
+    /// <summary>The first result of a call. The caller keeps the arguments, so they count even if the function drops them.</summary>
+    public LuaValue CallHolding(LuaValue function, params LuaValue[] arguments)
+    {
+        foreach (var argument in arguments)
+        {
+            _held.Add(argument.Reference);
+        }
+
+        // After an error, the enclosing call releases them.
+        var results = Call(function, arguments);
+        _held.RemoveRange(_held.Count - arguments.Length, arguments.Length);
+        return results.FirstOrDefault();
+    }
+
     /// <summary>The function that a call of the value runs. With <c>__call</c>, the value becomes the first argument.</summary>
     public LuaFunction Resolve(LuaValue value, ref LuaValue[] arguments)
     {
@@ -65,7 +79,10 @@ internal sealed class CallStack(ScriptBudget budget)
             return function;
         }
 
-        arguments = [value, .. arguments];
+        // No census finds the caller's array, so it must not keep the values alive.
+        var given = arguments;
+        arguments = [value, .. given];
+        Array.Clear(given);
         return Operators.Metamethod(value, "__call").Reference as LuaFunction ?? throw Operators.Unfit("call", value);
     }
 

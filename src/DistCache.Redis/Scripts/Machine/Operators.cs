@@ -179,5 +179,5 @@ internal static class Operators
             ? Apply(handler, left, right).ToBoolean()
             : null;
 
-    private static LuaValue Apply(LuaValue handler, params LuaValue[] operands) => Sandbox.Current.Call(handler, operands).FirstOrDefault();
+    private static LuaValue Apply(LuaValue handler, params LuaValue[] operands) => Sandbox.Current.Stack.CallHolding(handler, operands);
 }
