@@ -27,6 +27,7 @@ internal sealed class CommandMemory(CommandBudget? budget, long admittedBytes = 
     private const int Refused = int.MinValue / 2;
 
     private Lock? _lock;
+    private SemaphoreSlim? _largeReadTurn;
     private long _allowedBytes = Math.Max(admittedBytes, mayBeSmall ? UncountedBytes : 0);
     private long _takenBytes = admittedBytes;
     private long _reserveBytes;
@@ -47,6 +48,9 @@ internal sealed class CommandMemory(CommandBudget? budget, long admittedBytes = 
 
     /// <summary>A refused run needs at least this much.</summary>
     public long NeededBytes { get; private set; }
+
+    /// <summary>A run fetches its large values one at a time, because each takes twice its length on its way.</summary>
+    public SemaphoreSlim LargeReadTurn => LazyInitializer.EnsureInitialized(ref _largeReadTurn, static () => new(1));
 
     public static RedisException Refusal => new("OOM nothing was changed: the command has to wait for memory");
 

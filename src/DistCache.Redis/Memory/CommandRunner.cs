@@ -117,6 +117,13 @@ internal sealed class CommandRunner(RedisPort port, ClientSocket socket) : IDisp
                 port.Log.OutOfBudget(call.Command.Name, socket.RemoteAddress, memory.NeededBytes + earlierBytes, budget.LimitBytes);
                 return memory.NeededBytes > largestBytes ? budget.TooLarge : budget.Busy;
             }
+
+            // A blocking pop must not take an item for a client that has left during the wait. An error lets the next client have it.
+            if (isStep && !_isInTransaction && call.Client.Loop.IsGone)
+            {
+                budget.Add(-admittedBytes);
+                return budget.Busy;
+            }
         }
     }
 

@@ -1,9 +1,10 @@
+using DistCache.Engine;
 using DistCache.Redis.Values;
 
 namespace DistCache.Redis;
 
 /// <summary>
-/// The lengths of large values at their last read. A node without a copy of a key has no other way to count a value before it asks for it.
+/// The lengths of large values at their last read. They save the request for the length, which older nodes answer with the whole value.
 /// Each key has one place, by its hash, with the hash in the upper half and the length in the lower half. Thread-safe.
 /// </summary>
 internal sealed class RecentLengths
@@ -20,7 +21,7 @@ internal sealed class RecentLengths
     public void Note(ReadOnlyMemory<byte> key, int length)
     {
         ref var place = ref PlaceOf(key, out var hash);
-        Volatile.Write(ref place, ((long)hash << 32) + (length > CommandMemory.SmallBytes ? length : 0));
+        Volatile.Write(ref place, ((long)hash << 32) + (length > ReadMode.UnreservedBytes ? length : 0));
     }
 
     private ref long PlaceOf(ReadOnlyMemory<byte> key, out int hash)

@@ -419,25 +419,34 @@ internal sealed class NodeStore(
             WithValue = withValue,
             IsForChange = isForChange,
             Admit = purpose == Purpose.Reply ? AdmitReply : Admit,
-            Reserve = Reserve,
-            GuessedLength = withValue ? Memory.GuessLength(key) : 0,
+            Reserve = Memory == CommandMemory.Unlimited ? null : Reserve,
         };
 
         // A command that changes a value reads it first. That read is no hit or miss of the client.
         using var operation = isForChange ? null : _observer.Observe(Operation.Get, key.Span);
         var isRecent = withValue && purpose != Purpose.Reply && _recent.Knows(key);
-        var read = await node
-            .Entries.ReadAsync(key, mode with { WithValue = withValue && !isRecent }, CancellationToken.None)
-            .ConfigureAwait(false);
-        var value = isRecent && read.IsHit ? _recent.Take(key, read.Version) : null;
-        if (isRecent && read.IsHit && value is null)
+        var read = isRecent
+            ? await node.Entries.ReadAsync(key, mode with { WithValue = false }, CancellationToken.None).ConfigureAwait(false)
+            : default;
+        var value = read.IsHit ? _recent.Take(key, read.Version) : null;
+        if (!isRecent || (read.IsHit && value is null))
         {
-            read = await node.Entries.ReadAsync(key, mode, CancellationToken.None).ConfigureAwait(false);
-        }
+            var length = withValue ? Memory.GuessLength(key) : 0;
+            if (length == 0)
+            {
+                read = await node.Entries.ReadAsync(key, mode, CancellationToken.None).ConfigureAwait(false);
+                length = read.WithheldLength;
+            }
 
-        if (value is null && (mode.GuessedLength > 0 || read.Value is { Length: > CommandMemory.SmallBytes }))
-        {
-            Memory.NoteLength(key, read.Value is { Length: var length } ? length : 0);
+            if (length > 0)
+            {
+                read = await LargeRead.RunAsync(node.Entries, key, mode with { GuessedLength = length }, Memory).ConfigureAwait(false);
+            }
+
+            if (length > 0 || read.Value.Length > ReadMode.UnreservedBytes)
+            {
+                Memory.NoteLength(key, read.Value.Length);
+            }
         }
 
         node.Entries.ReadFailures.Apply(read.Failure);

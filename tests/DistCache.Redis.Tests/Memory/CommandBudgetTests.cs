@@ -106,6 +106,44 @@ internal sealed class CommandBudgetTests
         await other.UntilInfoAsync("mem_commands:0");
     }
 
+    [TestCase("redis.call('strlen', 'text')")]
+    [TestCase("redis.pcall('strlen', 'text')")]
+    [TestCase("pcall(string.rep, 'x', 3000000)")]
+    public async Task Script_ThatRunsAgain_PublishesOnce(string work)
+    {
+        await using var nodes = await StartAsync(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        using PlainClient client = await nodes.ConnectAsync(),
+            other = await nodes.ConnectAsync(),
+            subscriber = await nodes.ConnectAsync();
+        await subscriber.AskAsync("SUBSCRIBE", "news");
+        using (await OccupyAsync(nodes, other))
+        {
+            client.Send("EVAL", $"redis.call('publish', 'news', 'first') {work} return 7", "0");
+            await other.UntilInfoAsync("mem_commands_waiting:1");
+        }
+
+        await client.ExpectAsync("PUBLISH news last", ":7", ":1");
+        Assert.That(await subscriber.ReadAsync() + await subscriber.ReadAsync(), Does.Match("first.*last"));
+    }
+
+    [Test]
+    public async Task BlockingPop_WhoseClientLeavesDuringTheWaitForMemory_TakesNoItem()
+    {
+        await using var nodes = await StartAsync(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        using var other = await nodes.ConnectAsync();
+        await other.AskAsync("RPUSH", "jobs", new string('x', 3_000_000));
+        using (await OccupyAsync(nodes, other))
+        {
+            using var worker = await nodes.ConnectAsync();
+            worker.SendRaw("BLPOP jobs 0\n");
+            await other.UntilInfoAsync("mem_commands_waiting:1");
+        }
+
+        await other.UntilInfoAsync("connected_clients:1");
+        await other.ExpectAsync("LLEN jobs", ":1");
+        await other.UntilInfoAsync("mem_commands:0");
+    }
+
     [Test]
     public async Task Command_ThatWaitsTooLong_GetsAnError()
     {

@@ -167,16 +167,20 @@ internal static class StringCommands
 
     private static async ValueTask<Reply> GetManyAsync(CommandCall call)
     {
+        // Short values are counted only when they arrive, so their number on the way follows the length of the last one.
+        const int WindowBytes = 512 << 10;
+        const int LargestWindow = 128;
+        var (window, arrived) = (32, 0);
         var (memory, reads) = (call.Store.Memory, new List<Task<RedisEntry>>(call.Count - 1));
         for (var key = 1; key < call.Count && !memory.IsRefused; key++)
         {
-            var usedBytes = memory.UsedBytes;
             reads.Add(call.Store.ReadAsync(call[key]).AsTask());
-
-            // Large values are fetched one at a time, because each takes twice its length on its way.
-            if (memory.UsedBytes - usedBytes > 2 * CommandMemory.SmallBytes)
+            while (reads.Count - arrived >= window)
             {
-                await ((Task)reads[^1]).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                var read = reads[arrived++];
+                await ((Task)read).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                var value = read.IsCompletedSuccessfully ? (await read.ConfigureAwait(false)).Value as StringValue : null;
+                window = Math.Clamp(WindowBytes / (1 + (value?.Bytes.Length ?? 0)), 1, LargestWindow);
             }
         }
 

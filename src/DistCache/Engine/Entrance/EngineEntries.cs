@@ -48,10 +48,11 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
             return _judge.Decide(key.Span, read, mode.IsForChange, isDoubtedByOwner: false);
         }
 
-        var expectedBytes = mode is { Reserve: not null, WithValue: true } ? Math.Max(_reader.LengthHere(key.Span), mode.GuessedLength) : 0;
-        mode.Reserve?.Invoke(expectedBytes);
-        var reply = await data.Reads.ReadAsync(key.Span, slot, mode.IsUse, mode.WithValue, cancellationToken).ConfigureAwait(false);
-        mode.Reserve?.Invoke(-expectedBytes);
+        mode.Reserve?.Invoke(mode.GuessedLength);
+        var pending = data.Reads.Begin(key.Span, slot, mode.IsUse, mode.WithValue);
+        pending.Request.LongestValue = mode is { Reserve: not null, WithValue: true } ? mode.GuessedLength + ReadMode.UnreservedBytes : 0;
+        var reply = await data.Reads.RunAsync(pending, cancellationToken).ConfigureAwait(false);
+        mode.Reserve?.Invoke(-mode.GuessedLength);
         var isDoubtedByOwner = reply is { IsInDoubt: true };
         read = reply is null ? EntryRead.Unanswered(data.Reads.WhyUnanswered) : _reader.FromReply(key, slot, mode, reply);
         if (!knowsRemovals && reply is not null)

@@ -1,10 +1,14 @@
 using DistCache.Entries;
+using DistCache.Protocol;
 
 namespace DistCache.Engine;
 
 /// <summary>How <see cref="IEntries.ReadAsync"/> reads. The default only looks whether there is an entry.</summary>
 internal readonly record struct ReadMode
 {
+    /// <summary>A value may exceed its <see cref="GuessedLength"/> by this much, so small values need only one request.</summary>
+    public const int UnreservedBytes = PeerLimits.InlineBytes;
+
     /// <summary>The read of an application: a use, with the value, from a near copy if possible, after this process's own writes.</summary>
     public static ReadMode Get =>
         new()
@@ -36,12 +40,12 @@ internal readonly record struct ReadMode
     public Action<int>? Admit { get; init; }
 
     /// <summary>
-    /// Gets the length of this node's own copy before the owners are asked, because their answers arrive before <see cref="Admit"/> is
+    /// Gets the <see cref="GuessedLength"/> before the owners are asked, because their answers arrive before <see cref="Admit"/> is
     /// called. It may throw to refuse the read. It gets the negative length when the owners have answered.
     /// </summary>
     public Action<int>? Reserve { get; init; }
 
-    /// <summary><see cref="Reserve"/> gets at least this length, also if this node has no copy.</summary>
+    /// <summary>With <see cref="Reserve"/>, the owners answer a much longer value by its <see cref="EntryRead.WithheldLength"/>.</summary>
     public int GuessedLength { get; init; }
 }
 
@@ -100,6 +104,9 @@ internal readonly record struct EntryRead(
 
     /// <inheritdoc cref="Expiration.EndsAt"/>
     public long EndsAt { get; init; }
+
+    /// <summary>Above 0, the hit lacks its value. Read again with this <see cref="ReadMode.GuessedLength"/>.</summary>
+    public int WithheldLength { get; init; }
 
     public bool IsHit => Status == ReadStatus.Hit;
 

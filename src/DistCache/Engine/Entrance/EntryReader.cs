@@ -154,13 +154,6 @@ internal sealed class EntryReader(
         return true;
     }
 
-    /// <summary>The length of this node's copy of a value, which may be outdated; 0 if there is none.</summary>
-    public int LengthHere(ReadOnlySpan<byte> key)
-    {
-        responder.ReadLocal(key, [], renew: false, out _, out var length);
-        return length;
-    }
-
     /// <summary>The result of a read that the owners have answered. Releases the reply.</summary>
     public EntryRead FromReply(ReadOnlyMemory<byte> key, Slot slot, in ReadMode mode, ReadReply reply)
     {
@@ -176,6 +169,7 @@ internal sealed class EntryReader(
             return new EntryRead(ReadStatus.Hit, ReadCoordinator.CopyValue(reply), reply.Version, reply.Remaining, ticket)
             {
                 EndsAt = reply.EndsAt,
+                WithheldLength = reply.WithheldLength,
             };
         }
         finally

@@ -287,7 +287,8 @@ internal sealed class QuorumRead(
 
     private ReadReply Repaired(ReadReply best)
     {
-        if (pending.Request.WithValue && _heard.FindAll(answer => answer.Version < best.Version) is [_, ..] behind)
+        var hasValue = pending.Request.WithValue && best.WithheldLength == 0;
+        if (hasValue && _heard.FindAll(answer => answer.Version < best.Version) is [_, ..] behind)
         {
             repair.Repair(routing, pending.Request.Key, best, behind.Select(static answer => answer.Owner));
         }

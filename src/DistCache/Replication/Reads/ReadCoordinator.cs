@@ -226,7 +226,10 @@ internal sealed class ReadCoordinator(
         CancellationToken cancellationToken
     )
     {
-        if (reply is ReadReply { Outcome: ReadOutcome.Hit, Role: SlotRole.Primary } hit && hit.SlotMapHash == routing.SlotMap.Hash)
+        if (
+            reply is ReadReply { Outcome: ReadOutcome.Hit, Role: SlotRole.Primary, WithheldLength: 0 } hit
+            && hit.SlotMapHash == routing.SlotMap.Hash
+        )
         {
             replicaReads.NoteHitAtPrimary(read.Request.Key.Span, hit.Version);
             nearCopies.Keep(read.Ticket, read.Request.Key.Span, hit.Version, hit.Remaining, hit.Value);

@@ -87,7 +87,8 @@ internal sealed class ReadResponder(
         // The transport gives the buffer of an inline read back at once.
         var buffer = request.WithValue ? ValueBufferPool.Rent(request.IsInline ? PeerLimits.InlineBytes : FirstRentBytes) : [];
         var found = ReadLocal(key, buffer, request.Renew, out var info, out var length);
-        while (found == LookupOutcome.TooSmall && request.WithValue)
+        var longest = request is { WithValue: true, LongestValue: > 0 } ? request.LongestValue : int.MaxValue;
+        while (found == LookupOutcome.TooSmall && request.WithValue && length <= longest)
         {
             ValueBufferPool.Return(buffer);
             if (request.IsInline)
@@ -100,6 +101,7 @@ internal sealed class ReadResponder(
         }
 
         var isHit = found is LookupOutcome.Hit or LookupOutcome.TooSmall or LookupOutcome.OnDisk;
+        var isWithheld = isHit && length > longest;
         var outcome =
             isHit ? ReadOutcome.Hit
             : found == LookupOutcome.Tombstone ? ReadOutcome.Tombstone
@@ -114,15 +116,16 @@ internal sealed class ReadResponder(
             routing.SlotMap.Hash,
             found == LookupOutcome.Miss ? outdated.VersionOfMiss(key) : info.Version,
             remaining,
-            buffer.AsMemory(0, found == LookupOutcome.Hit ? length : 0)
+            buffer.AsMemory(0, found == LookupOutcome.Hit && !isWithheld ? length : 0)
         )
         {
             Holders = role == SlotRole.Importing ? outdated.TrustedAmong(routing.Import.HoldersOf(slot), key) : [],
             Rented = buffer,
             LacksLease = !isLeased,
             EndsAt = isHit ? info.Expiration.EndsAt : 0,
+            WithheldLength = isWithheld ? length : 0,
         };
-        if (found != LookupOutcome.OnDisk)
+        if (found != LookupOutcome.OnDisk || isWithheld)
         {
             return new(reply);
         }

@@ -43,6 +43,27 @@ internal sealed class NearClusterTests
     }
 
     [Test]
+    public async Task Read_WhoseValueIsWithheld_LeavesNoEmptyCopy(CancellationToken token)
+    {
+        var (writer, reader) = await StartAsync(token);
+        var engine = _cluster[1].Services.GetRequiredService<Node>().Engine;
+        var key = KeysOfTheWriter()[0];
+        var bytes = NodeRegistration.Bytes(key);
+        for (var round = 0; engine.Memory.NearStore!.Statistics.Hits < WantedHits; round++)
+        {
+            if (round % 50 == 0)
+            {
+                await writer.SetAsync(key, [1, 2], NodeRegistration.Forever, token);
+            }
+
+            var read = engine.Data.Reads.Begin(bytes, Slot.Of(bytes), renew: true, withValue: true);
+            read.Request.LongestValue = 1;
+            (await engine.Data.Reads.RunAsync(read, token))?.Release();
+            Assert.That(await reader.GetAsync(key, token), Has.Length.EqualTo(2));
+        }
+    }
+
+    [Test]
     public async Task WhatWasMadeFromEntries_WhileTheirTicketsAreCurrent_IsTheLastValue(CancellationToken token)
     {
         var (writer, _) = await StartAsync(token);

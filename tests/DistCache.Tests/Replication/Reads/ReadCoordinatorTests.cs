@@ -450,6 +450,25 @@ public sealed class ReadCoordinatorTests
         Assert.That(reader.Held(key), Is.Null);
     }
 
+    [TestCase(1, 2, false)]
+    [TestCase(2, 0, true)]
+    public async Task Get_WithALongestValue_RepairsOnlyIfTheValueCame(int longest, int withheld, bool isRepaired)
+    {
+        using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 1, ReadFrom = ReadFrom.Majority }, "a", "b");
+        var (reader, other) = (cluster.Nodes[0], cluster.Nodes[1]);
+        var key = InMemoryCluster.KeyLedBy(reader, reader);
+        other.Engine.Data.ReplicaWrites.Take(
+            new EntryRecord(key, new EntryVersion(other.Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1, 2 }),
+            out _
+        );
+        cluster.Time.Advance(TimeSpan.FromSeconds(2));
+        var read = reader.Engine.Data.Reads.Begin(key, Slot.Of(key), renew: true, withValue: true);
+        read.Request.LongestValue = longest;
+        var reply = (await reader.Engine.Data.Reads.RunAsync(read, default))!;
+        Assert.That((reply.WithheldLength, reply.Value.Length), Is.EqualTo((withheld, 2 - withheld)));
+        Assert.That(reader.Held(key) is not null, Is.EqualTo(isRepaired));
+    }
+
     [Test]
     public async Task Get_OfAWriteThatIsUnderWay_RepairsNothing()
     {

@@ -109,6 +109,7 @@ internal static class SampleMessages
         {
             Trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
         };
+        yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false) { LongestValue = int.MaxValue };
         yield return new LeaseRequest(Table);
         yield return new LeaseRequest(Table) { WantsReplicas = true };
         yield return new ReplicateRequest(Entry, Table, IsTemporary: false) { WaitsForAllOwners = true };
@@ -228,6 +229,7 @@ internal static class SampleMessages
         yield return new WitnessReply(IsAccepted: true, IsInformed: true) { KnowsClientHolders = true };
         yield return new WitnessRecordsReply(IsInformed: true, Bytes("twenty bytes of data")) { KnowsClientHolders = true };
         yield return new ReadReply(ReadOutcome.Miss, SlotRole.Primary, Table, default, default, default) { IsInDoubt = true };
+        yield return new ReadReply(ReadOutcome.Hit, SlotRole.Primary, Table, Version, Remaining, default) { WithheldLength = int.MaxValue };
         yield return new WitnessRecordsReply(IsInformed: true, Bytes("twenty bytes of data"));
         yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: true, TimeSpan.FromHours(1))
         {

@@ -23,8 +23,12 @@ internal static class EntryFormats
                     .Write(request.WithValue)
                     .Write(request.AsHolder);
 
-                // The last two fields are optional, and omitted if they are not set.
-                if (request.Trace is { } trace)
+                // The last three fields are optional, and omitted if they are not set.
+                if (request.LongestValue != 0)
+                {
+                    writer.Write(request.Holder).Write(request.Trace ?? "").Write(request.LongestValue);
+                }
+                else if (request.Trace is { } trace)
                 {
                     writer.Write(request.Holder).Write(trace);
                 }
@@ -45,6 +49,7 @@ internal static class EntryFormats
                     Holder = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt32() : 0,
                     Trace =
                         reader.HasOptional(MessagePackType.String) && reader.ReadText(TraceBytes) is { Length: > 0 } trace ? trace : null,
+                    LongestValue = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
                 }
         ),
         MessageFormat.Reply<ReadReply>(
@@ -59,7 +64,11 @@ internal static class EntryFormats
                     .Write(reply.Remaining)
                     .Value(reply.Value)
                     .List(reply.Holders, (ref writer, holder) => writer.Write(holder));
-                if (reply.EndsAt == 0)
+                if (reply.WithheldLength != 0)
+                {
+                    writer.Write(reply.IsInDoubt).Write(reply.EndsAt).Write(reply.WithheldLength);
+                }
+                else if (reply.EndsAt == 0)
                 {
                     writer.Flag(reply.IsInDoubt);
                 }
@@ -81,6 +90,7 @@ internal static class EntryFormats
                     Holders = reader.ReadList(ElementCodec.ReadAddress, TransportLimits.MemberRecords),
                     IsInDoubt = reader.ReadFlag(),
                     EndsAt = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt64() : 0,
+                    WithheldLength = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
                 }
         ),
         MessageFormat.Request<WriteRequest>(
