@@ -16,7 +16,7 @@ if (args.Length >= 2 && groups.TryGetValue(args[0], out var commands) && command
         run(new Arguments(args[2..]));
         return 0;
     }
-    catch (UsageException exception)
+    catch (Exception exception) when (exception is UsageException or FileNotFoundException)
     {
         Console.Error.WriteLine(exception.Message);
         return 2;

@@ -1,6 +1,4 @@
 using System.Buffers;
-using System.IO.Compression;
-using System.Text;
 using DistCache.Entries;
 using DistCache.Storage;
 using DistCache.Tests.Storage;
@@ -27,15 +25,14 @@ internal static class TraceNumbers
 
     public static void Run(Arguments arguments)
     {
-        var folder = arguments.Text("path", "");
-        folder = folder.Length > 0 ? folder : FindTraces();
+        var folder = arguments.Has("path") ? arguments.Text("path", "") : null;
         foreach (var shards in new[] { 1, arguments.Number("shards", 4) })
         {
             var gains = new List<double>();
             Console.WriteLine($"{"trace", -10} {"entries", 8} {"shards", 6} {"LRU", 7} {"LFU", 7} {"gain", 7}");
             foreach (var (trace, capacity) in Cases)
             {
-                var keys = Read(Path.Combine(folder, trace + ".txt.gz"));
+                var keys = PublicTraces.Read(trace, folder);
                 var lru = HitRatio(keys, capacity, shards, Eviction.Lru);
                 var lfu = Enumerable.Range(0, 3).Average(_ => HitRatio(keys, capacity, shards, Eviction.Lfu));
                 gains.Add(lfu - lru);
@@ -44,38 +41,6 @@ internal static class TraceNumbers
 
             Console.WriteLine($"gain: mean {gains.Average():F2}, worst {gains.Min():F2} points");
         }
-    }
-
-    /// <summary>The traces are no part of the product: in shared/traces of this folder, of the program's, or of one above either.</summary>
-    private static string FindTraces()
-    {
-        foreach (var start in new[] { Environment.CurrentDirectory, AppContext.BaseDirectory })
-        {
-            for (var folder = new DirectoryInfo(start); folder is not null; folder = folder.Parent)
-            {
-                var path = Path.Combine(folder.FullName, "shared", "traces");
-                if (Directory.Exists(path))
-                {
-                    return path;
-                }
-            }
-        }
-
-        throw new DirectoryNotFoundException(
-            $"There is no folder shared/traces above {Environment.CurrentDirectory} or {AppContext.BaseDirectory}. Name the one with the .txt.gz files: path=…"
-        );
-    }
-
-    private static List<byte[]> Read(string path)
-    {
-        using var reader = new StreamReader(new GZipStream(File.OpenRead(path), CompressionMode.Decompress));
-        var keys = new List<byte[]>();
-        while (reader.ReadLine() is { } line)
-        {
-            keys.Add(Encoding.UTF8.GetBytes(line));
-        }
-
-        return keys;
     }
 
     private static double HitRatio(List<byte[]> keys, int capacity, int shards, Eviction eviction)

@@ -1,6 +1,4 @@
 using System.Buffers;
-using System.IO.Compression;
-using System.Text;
 using DistCache.Storage;
 
 namespace DistCache.Tests.Storage;
@@ -31,17 +29,17 @@ internal sealed class TraceTests
 
     [TestCaseSource(nameof(Rows))]
     public void Lru_WithOneShard_IsExact(string trace, int capacity, double expected) =>
-        Assert.That(HitRatio(Read(trace), capacity, 1, Eviction.Lru), Is.EqualTo(expected).Within(0.005 + 1e-9));
+        Assert.That(HitRatio(PublicTraces.Read(trace), capacity, 1, Eviction.Lru), Is.EqualTo(expected).Within(0.005 + 1e-9));
 
     [TestCaseSource(nameof(Rows))]
     public void Lru_WithTheDefaultShards_IsNearlyExact(string trace, int capacity, double expected) =>
-        Assert.That(HitRatio(Read(trace), capacity, DefaultShards, Eviction.Lru), Is.EqualTo(expected).Within(1.5));
+        Assert.That(HitRatio(PublicTraces.Read(trace), capacity, DefaultShards, Eviction.Lru), Is.EqualTo(expected).Within(1.5));
 
     [TestCase(1)]
     [TestCase(DefaultShards)]
     public void Lfu_OverAllTraces_KeepsItsPromise(int shards)
     {
-        var gains = Table.Select(row => HitRatio(Read(row.Trace), row.Capacity, shards, Eviction.Lfu) - row.Lru).ToArray();
+        var gains = Table.Select(row => HitRatio(PublicTraces.Read(row.Trace), row.Capacity, shards, Eviction.Lfu) - row.Lru).ToArray();
         Assert.That(gains.Average(), Is.GreaterThan(5));
         Assert.That(gains.Min(), Is.GreaterThan(-4));
     }
@@ -60,23 +58,5 @@ internal sealed class TraceTests
 
         Assert.That(tier.Statistics.Entries, Is.EqualTo(capacity));
         return 100.0 * tier.Statistics.Hits / keys.Count;
-    }
-
-    /// <summary>The traces are no part of the product: ../shared/traces beside the repository, or a folder above that has them.</summary>
-    private static List<byte[]> Read(string trace)
-    {
-        for (var folder = new DirectoryInfo(TestContext.CurrentContext.TestDirectory); folder is not null; folder = folder.Parent)
-        {
-            var path = Path.Combine(folder.FullName, "shared", "traces", trace + ".txt.gz");
-            if (File.Exists(path))
-            {
-                using var reader = new StreamReader(new GZipStream(File.OpenRead(path), CompressionMode.Decompress));
-                return [.. reader.ReadToEnd().Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(Encoding.UTF8.GetBytes)];
-            }
-        }
-
-        throw new FileNotFoundException(
-            $"The trace {trace}.txt.gz is not part of the repository. Put it into a folder shared/traces beside the repository."
-        );
     }
 }
