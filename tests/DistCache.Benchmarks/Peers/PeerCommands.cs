@@ -7,6 +7,7 @@ internal static class PeerCommands
     public static readonly IReadOnlyDictionary<string, Action<Arguments>> All = new Dictionary<string, Action<Arguments>>
     {
         ["farm"] = arguments => FarmNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
+        ["chart"] = FarmChart.Draw,
         ["neighbour"] = arguments => NeighbourNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["farm-instance"] = FarmInstance.Serve,
         ["get"] = arguments => GetNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
