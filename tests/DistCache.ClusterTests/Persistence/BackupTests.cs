@@ -1,6 +1,6 @@
 namespace DistCache.ClusterTests;
 
-/// <summary>The procedure of docs/persistence.md: save, copy each node's newest snapshot, and start a new cluster on the copies.</summary>
+/// <summary>A backup without the tool: save, copy each node's newest snapshot, and start a new cluster on the copies.</summary>
 [Category("Processes")]
 [Parallelizable]
 internal sealed class BackupTests : SavedClusterTest
