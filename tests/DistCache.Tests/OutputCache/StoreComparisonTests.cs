@@ -10,7 +10,8 @@ using Microsoft.Extensions.Internal;
 namespace DistCache.Tests.OutputCache;
 
 /// <summary>
-/// The same calls against ASP.NET Core's memory store and against ours, on one clock. The deliberate differences are a table in docs/output-cache.md.
+/// The same calls against ASP.NET Core's memory store and against ours, on one clock. The deliberate differences are a table in
+/// docs/caching-reference.md.
 /// </summary>
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 internal sealed class StoreComparisonTests : IDisposable

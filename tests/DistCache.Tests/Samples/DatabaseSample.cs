@@ -5,7 +5,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Samples;
 
-/// <summary>The samples of docs/database.md, line by line: <see cref="SampleTests"/> compares them, and the compiler reads them.</summary>
+/// <summary>The samples of docs/database.md and docs/database-reference.md, which <see cref="SampleTests"/> compares.</summary>
 public static class DatabaseSample
 {
     public static void AddClass(WebApplicationBuilder builder)

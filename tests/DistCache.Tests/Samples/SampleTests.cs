@@ -8,7 +8,8 @@ internal sealed class SampleTests
 {
     [TestCase("AtomicOperations.cs", "atomic-operations.md", 4)]
     [TestCase("Locks.cs", "locks.md", 2)]
-    [TestCase("DatabaseSample.cs", "database.md", 6)]
+    [TestCase("DatabaseSample.cs", "database.md", 4)]
+    [TestCase("DatabaseSample.cs", "database-reference.md", 2)]
     [TestCase("SerializationSample.cs", "serialization.md", 1)]
     public void Samples_OnThePage_AreThoseThatCompile(string file, string page, int count)
     {
