@@ -141,10 +141,7 @@ internal sealed class SafetyRules(ClusterReport report)
     }
 
     private IEnumerable<Finding> FindStoppedLocks() =>
-        ByProblem(
-            static node => node.Details?.LockProblem,
-            "If this lasts for more than 30 s, follow \"When the majority is lost\" in docs/locks.md."
-        );
+        ByProblem(static node => node.Details?.LockProblem, "If this lasts for more than 30 s, follow docs/runbook-lost-node.md.");
 
     private Finding[] CompareSlotMaps() =>
         Compare(

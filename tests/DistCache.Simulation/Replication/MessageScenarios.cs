@@ -13,7 +13,7 @@ public sealed class MessageScenarios
 
     private static readonly TimeSpan HeardWithin = TimeSpan.FromSeconds(2);
 
-    /// <summary>For how long after its death a member counts as possibly cut off, as docs/messages.md states.</summary>
+    /// <summary>For how long after its death a member counts as possibly cut off, as docs/guarantees.md states.</summary>
     private static readonly TimeSpan ReportedFor = TimeSpan.FromMinutes(5);
 
     [Test]
