@@ -3,7 +3,7 @@ using DistCache.Protocol;
 namespace DistCache.Routing;
 
 /// <summary>
-/// All time limits that derive from <see cref="ReplicationOptions.Timeout"/>. They depend on each other, so they stand together. With the
+/// The time limits that derive from <see cref="ReplicationOptions.Timeout"/> and depend on each other. With the
 /// default of 1 s a write whose primary is silent, and cannot be suspended, spends its time like this:
 /// <code>
 /// 0                        500 ms                      750 ms                  1 s

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using Markdig.Renderers.Html;
 using Markdig.Syntax;
 using Markdig.Syntax.Inlines;
@@ -20,6 +21,19 @@ internal sealed class LinkTests
             where !Path.Exists(link.File) || (link.Anchor is not null && !anchors[link.File].Contains(link.Anchor))
             select $"{page}: {Path.GetFileName(link.File)}#{link.Anchor}";
         Assert.That(string.Join('\n', dead), Is.Empty);
+    }
+
+    [Test]
+    public void Pages_ThatMessagesAndCommentsName_Exist()
+    {
+        string[] named =
+        [
+            .. from file in Directory.EnumerateFiles(RepositoryRoot.Combine("src"), "*.cs", SearchOption.AllDirectories)
+            from match in Regex.Matches(File.ReadAllText(file), @"(?<![\w/])docs/[\w/-]+\.md")
+            select match.Value,
+        ];
+        Assert.That(named, Is.Not.Empty);
+        Assert.That(named.Where(static page => !File.Exists(RepositoryRoot.Combine(page))), Is.Empty);
     }
 
     [Test]
