@@ -55,6 +55,7 @@ internal sealed class MessageKindTests
                 (124, 21),
                 (144, 143),
                 (146, 143),
+                (150, 65),
             ])
         );
 }
