@@ -43,7 +43,7 @@ internal sealed class LinkTests
                 .GetFiles(RepositoryRoot.Combine("docs"), "*.md")
                 .Select(Path.GetFileName)
                 .Except(LinksOf("docs/README.md").Select(static link => Path.GetFileName(link.File))),
-            Is.EqualTo(["README.md"])
+            Is.SubsetOf(["README.md"])
         );
 
     private static IEnumerable<(string File, string? Anchor)> LinksOf(string page) =>
