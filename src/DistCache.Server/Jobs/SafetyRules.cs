@@ -49,7 +49,10 @@ internal sealed class SafetyRules(ClusterReport report)
         );
 
     private IEnumerable<Finding> FindUnfinishedChanges() =>
-        ByProblem(static node => node.Details?.UnfinishedChange, "Follow the remaining steps in docs/changing-security.md.");
+        ByProblem(
+            static node => node.Details?.UnfinishedChange,
+            "Follow the remaining steps in docs/runbook-new-secret.md or docs/changing-security.md."
+        );
 
     private IEnumerable<Finding> CompareSecurity()
     {

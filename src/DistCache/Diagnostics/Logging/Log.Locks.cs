@@ -58,7 +58,7 @@ internal static partial class Log
     )]
     public static partial void LockNotReleased(ILogger logger, long token);
 
-    [LoggerMessage(690, LogLevel.Information, "Renewing locks need a majority of {Count} servers now. {First} breaks a tie.")]
+    [LoggerMessage(690, LogLevel.Information, "Renewing locks now need a majority among {Count} servers. {First} breaks a tie.")]
     public static partial void VotersChanged(ILogger logger, int count, string first);
 
     [LoggerMessage(691, LogLevel.Warning, "{Problem} Plain reads and writes do not depend on the voters.")]

@@ -37,7 +37,7 @@ internal static partial class Log
     [LoggerMessage(
         674,
         LogLevel.Information,
-        "DataProtection.Secret is not set, so ASP.NET Core manages the Data Protection keys itself. "
+        "Neither Secret nor DataProtection.Secret is set, so ASP.NET Core manages the Data Protection keys itself. "
             + "Outside the environment Development, the application needs the secret to start."
     )]
     public static partial void NoSecret(ILogger logger);
