@@ -74,6 +74,7 @@ internal sealed class ProcessTests
                 (await clients[0].AskAsync("INFO")).Contains("connected_clients:10000", StringComparison.Ordinal)
             );
             using var next = await PlainClient.ConnectAsync(port);
+            Assert.That(await next.ReadAsync(), Is.EqualTo("-ERR max number of clients reached"));
             Assert.That(await next.ReadAsync(), Is.EqualTo("end"));
             Assert.That(await clients[1].AskAsync("GET", "n"), Is.EqualTo("\"10000\""));
         }
