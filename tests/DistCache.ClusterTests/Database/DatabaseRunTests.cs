@@ -95,48 +95,6 @@ internal sealed class DatabaseRunTests : ClusterTest
         });
     }
 
-    [Test]
-    public async Task SqlOfThePage_WritesInAnyOrder_TheHighestVersionWins()
-    {
-        var page = await File.ReadAllTextAsync(RepositoryRoot.Combine("docs", "database.md"));
-        var sql = page.Split("```sql")[1].Split("```")[0].Split(';');
-        var (create, load, save, delete) = (sql[0], sql[1], sql[2], sql[3]);
-        await using var server = await PostgresServer.StartAsync();
-        await using var database = NpgsqlDataSource.Create(server.Connection);
-        var id = 0;
-        await RunAsync(create);
-        foreach (var start in new[] { "SELECT 1", "INSERT INTO products (id, name) VALUES (@id, 'of another program')" })
-        {
-            foreach (var (older, newer) in new[] { (save, save), (save, delete), (delete, save) })
-            {
-                foreach (var order in new[] { "12", "21" })
-                {
-                    id++;
-                    await RunAsync(start);
-                    foreach (var version in order)
-                    {
-                        await RunAsync(version == '1' ? older : newer, $"{version}");
-                    }
-
-                    Assert.That(
-                        await RunAsync(load),
-                        Is.EqualTo(newer == save ? "name 2" : null),
-                        $"after {start}, in the order {order}: {older} {newer}"
-                    );
-                }
-            }
-        }
-
-        async Task<object?> RunAsync(string statement, string version = "")
-        {
-            await using var command = database.CreateCommand(statement);
-            command.Parameters.AddRange(
-                new NpgsqlParameter[] { new("id", id), new("name", $"name {version}"), new("price", 1m), new("version", version) }
-            );
-            return await command.ExecuteScalarAsync();
-        }
-    }
-
     /// <summary>
     /// The items of a caller are its own, so the last acknowledged value of each is known. A write that failed may still happen later, from a node that was paused: that
     /// item is written no more, and a new one takes its place.

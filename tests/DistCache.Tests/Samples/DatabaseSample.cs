@@ -2,15 +2,16 @@ using System.Transactions;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Tests.Samples;
 
-/// <summary>The samples of docs/database.md and docs/database-reference.md, which <see cref="SampleTests"/> compares.</summary>
+/// <summary>The samples of docs/database.md and docs/database-reference.md. The cluster tests run the source on PostgreSQL.</summary>
 public static class DatabaseSample
 {
     public static void AddClass(WebApplicationBuilder builder)
     {
-        builder.Services.AddDistCache(builder.Configuration.GetSection("DistCache"));
+        builder.AddDistCache();
         builder.Services.AddSourcedCache<int, Product, ProductSource>("products", options => options.Expiration = TimeSpan.FromMinutes(10));
     }
 
@@ -40,27 +41,30 @@ public static class DatabaseSample
         // From here on each node reads both new rows.
     }
 
+    public sealed record Product(int Id, string Name, decimal Price);
+
     public sealed class ProductSource(ShopContext shop) : IWritableCacheSource<int, Product>
     {
-        public async ValueTask<Product?> LoadAsync(int key, CancellationToken cancellationToken) =>
-            await shop.Products.AsNoTracking().SingleOrDefaultAsync(product => product.Id == key, cancellationToken);
-
-        public async ValueTask SaveAsync(int key, Product value, CacheVersion version, CancellationToken cancellationToken)
+        public async ValueTask<Product?> LoadAsync(int key, CancellationToken cancellationToken)
         {
-            if (await shop.Products.FindAsync([key], cancellationToken) is { } stored)
-            {
-                shop.Entry(stored).CurrentValues.SetValues(value);
-            }
-            else
-            {
-                shop.Products.Add(value);
-            }
-
-            await shop.SaveChangesAsync(cancellationToken);
+            var rows = shop.Database.SqlQuery<Product>($"SELECT id, name, price FROM products WHERE id = {key} AND NOT deleted");
+            return (await rows.ToListAsync(cancellationToken)).SingleOrDefault();
         }
 
+        public async ValueTask SaveAsync(int key, Product value, CacheVersion version, CancellationToken cancellationToken) =>
+            await shop.Database.ExecuteSqlAsync($"""
+                INSERT INTO products (id, name, price, version) VALUES ({key}, {value.Name}, {value.Price}, {version.ToString()})
+                ON CONFLICT (id) DO UPDATE SET name = excluded.name, price = excluded.price, deleted = false, version = excluded.version
+                WHERE products.version < excluded.version
+                """, cancellationToken);
+
+        // This also inserts, because the first save of the row may still be on its way.
         public async ValueTask DeleteAsync(int key, CacheVersion version, CancellationToken cancellationToken) =>
-            await shop.Products.Where(product => product.Id == key).ExecuteDeleteAsync(cancellationToken);
+            await shop.Database.ExecuteSqlAsync($"""
+                INSERT INTO products (id, deleted, version) VALUES ({key}, true, {version.ToString()})
+                ON CONFLICT (id) DO UPDATE SET deleted = true, version = excluded.version
+                WHERE products.version < excluded.version
+                """, cancellationToken);
     }
 
     public sealed class Products(SourcedCache<int, Product> products)
@@ -69,8 +73,6 @@ public static class DatabaseSample
 
         public ValueTask Reprice(int id, Product product) => products.SetAsync(id, product);
     }
-
-    public sealed record Product(int Id, string Name);
 
     public sealed record Account(int Id);
 
@@ -81,7 +83,7 @@ public static class DatabaseSample
         public ValueTask<Order?> LoadAsync(int key, CancellationToken cancellationToken) => new(new Order(key));
     }
 
-    public sealed class ShopContext : DbContext
+    public sealed class ShopContext(DbContextOptions<ShopContext> options) : DbContext(options)
     {
         public DbSet<Product> Products => Set<Product>();
     }
