@@ -77,6 +77,8 @@ internal sealed class SessionStore(
     )
     {
         // A session that is written after a false miss would replace the real one when its owners return. A Clear is meant to do that.
+        // A request that began with a false miss can save once the owners are back, and then replaces only the keys that it has set.
+        // If that session has the mark of any Clear, the request saves nothing, because it cannot tell how old the mark is.
         using var certain = CertainRead.Begin(refusesDoubtfulMiss: !changes.Clears);
         var isOvertaken = false;
         for (var attempt = 0; versioned is not null && attempt < MaximumAttempts; attempt++)
