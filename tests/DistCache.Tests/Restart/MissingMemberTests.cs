@@ -23,7 +23,8 @@ internal sealed class MissingMemberTests : FolderTest
             Throws
                 .TypeOf<DistCacheUnavailableException>()
                 .With.Message.Contains("saved files that are not loaded yet")
-                .And.Message.Contains("OnMissingMembers")
+                .And.Message.Contains("repair the network")
+                .And.Message.Contains("Only if they are lost for good, set Persistence.OnMissingMembers")
         );
         await Assert.ThatAsync(async () => await first.Items.IncrementAsync("visits", cancellationToken: Token), isRefused);
         await Assert.ThatAsync(

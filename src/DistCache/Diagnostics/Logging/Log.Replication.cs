@@ -117,7 +117,8 @@ internal static partial class Log
         321,
         LogLevel.Warning,
         "Member {Member} is silent, and may have the only copies of {Slots} slots. "
-            + "Their keys count as absent: counters begin again at zero, and locks can get a second holder. "
+            + "Their keys count as absent, unless saved files are awaited: "
+            + "counters begin again at zero, and locks can get a second holder. "
             + "To refuse such changes instead, set Replication.MinimumMembers above half of the nodes.",
         EventName = "GoesOnWithoutSilentOwner"
     )]

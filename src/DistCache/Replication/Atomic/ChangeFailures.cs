@@ -30,7 +30,8 @@ internal static class ChangeFailures
             ),
             ChangeOutcome.Refused when reply.WaitsForFiles => new DistCacheUnavailableException(
                 $"The {operation} was rejected, and nothing was changed: the key may be in saved files that are not loaded yet. "
-                    + $"Start the nodes that the health check names, or set Persistence.OnMissingMembers to Load. "
+                    + $"Start the nodes that the health check names, or repair the network if they still run. "
+                    + $"Only if they are lost for good, set Persistence.OnMissingMembers to Load. "
                     + $"After {AwaitedFiles.Limit.TotalMinutes} minutes the key counts as absent."
             ),
             ChangeOutcome.Refused when changes.LacksServers => new DistCacheUnavailableException(
