@@ -172,6 +172,8 @@ public sealed class SeedConnectorTests
 
     private sealed class ChangingSeeds : ISeedSource
     {
+        public string Name => "changing";
+
         public required SeedList List { get; set; }
 
         public bool HasChanged => false;

@@ -8,6 +8,9 @@ namespace DistCache.Locks;
 /// <param name="Problem">Why renewing locks are refused, with the remedy; null if they are not.</param>
 internal sealed record ElectorateStatus(string[] Voters, string[] Missing, string[] NonVoters, bool IsChanging, string? Problem)
 {
+    /// <summary>This node sees no quorum of its voters, or has no voters and may not choose any.</summary>
+    public bool LacksMajority { get; init; }
+
     /// <summary>Why a lock can still get two holders; null if all servers follow the rule.</summary>
     public string? Warning =>
         NonVoters.Length == 0

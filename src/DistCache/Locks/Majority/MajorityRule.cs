@@ -116,7 +116,10 @@ internal sealed class MajorityRule
             [.. _calls.LiveServers.Where(server => _calls.HasSetting(server) == false).Select(static server => server.Name.ToString())],
             IsChanging: electorate?.HasQuorum(IsPresent) == true && !_keeper.IsInStep,
             FindProblem(electorate)
-        );
+        )
+        {
+            LacksMajority = electorate is null ? _founding.Obstacle is not null : !electorate.HasQuorum(IsPresent),
+        };
     }
 
     /// <summary>Why a confirmation has found no majority.</summary>

@@ -21,6 +21,11 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
     public static ISeedSource Parse(IEnumerable<string> entries, ILogger logger) =>
         new CombinedSeedSource([.. entries.Select(entry => SourceOf(entry, logger))]);
 
+    public string? Name { get; } =
+        sources.Select(static source => source.Name).OfType<string>().Order(StringComparer.Ordinal).ToArray() is [_, ..] names
+            ? string.Join(", ", names)
+            : null;
+
     public bool HasChanged => sources.Any(source => source.HasChanged);
 
     /// <summary>True if the entry names a file or a web page with addresses, instead of being an address.</summary>
@@ -36,7 +41,13 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
     public async ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken)
     {
         var lists = await Task.WhenAll(sources.Select(source => source.ResolveAsync(cancellationToken).AsTask())).ConfigureAwait(false);
-        return new SeedList([.. lists.SelectMany(list => list.Ranges).Distinct()], lists.All(list => list.IsComplete));
+
+        // Fixed addresses must not make sources that have failed, or that are empty, look as if they had answered.
+        var hasAnswer = Name is null || sources.Zip(lists).Any(static part => part is ({ Name: not null }, { Listed: [_, ..] }));
+        return new SeedList([.. lists.SelectMany(list => list.Ranges).Distinct()], lists.All(list => list.IsComplete))
+        {
+            Listed = hasAnswer ? [.. lists.SelectMany(list => list.Listed ?? []).Distinct()] : null,
+        };
     }
 
     internal static ISeedSource SourceOf(string entry, ILogger logger)

@@ -5,6 +5,12 @@ namespace DistCache.Membership;
 /// <summary>A source of seed addresses, at which a node looks for its cluster.</summary>
 internal interface ISeedSource
 {
+    /// <summary>
+    /// The text that identifies a source whose addresses can change, such as a DNS name; null for a fixed list. Nodes whose sources have
+    /// the same name are assumed to get the same answers.
+    /// </summary>
+    string? Name { get; }
+
     /// <summary>True if the addresses may have changed since they were last resolved. Checked at each tick, so it must be cheap.</summary>
     bool HasChanged => false;
 
@@ -17,5 +23,11 @@ internal interface ISeedSource
 /// <param name="IsComplete">False if a name did not resolve or a file could not be read, so that seeds may be missing.</param>
 internal readonly record struct SeedList(IReadOnlyList<PeerAddressRange> Ranges, bool IsComplete)
 {
+    /// <summary>
+    /// The seeds that the source has named in this very attempt, without those that are kept from an earlier attempt. Null if the source
+    /// has failed.
+    /// </summary>
+    public IReadOnlyList<PeerAddressRange>? Listed { get; init; }
+
     public IEnumerable<PeerAddress> Addresses => Ranges.SelectMany(static range => range.Addresses).Distinct();
 }

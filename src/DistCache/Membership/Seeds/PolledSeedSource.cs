@@ -38,6 +38,8 @@ internal sealed class PolledSeedSource(
     private volatile ISeedSource _last = StaticSeedSource.None;
     private bool _isFailing;
 
+    public string Name => name;
+
     public bool HasChanged => hasChanged?.Invoke() ?? false;
 
     /// <summary>A DNS name that resolves to any number of nodes, such as a headless service of Kubernetes.</summary>
@@ -106,7 +108,7 @@ internal sealed class PolledSeedSource(
 
     public async ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken)
     {
-        var (seeds, problem) = await TryReadAsync(cancellationToken).ConfigureAwait(false);
+        var (seeds, problem, isFresh) = await TryReadAsync(cancellationToken).ConfigureAwait(false);
         var list = await seeds.ResolveAsync(cancellationToken).ConfigureAwait(false);
         var wasFailing = Interlocked.Exchange(ref _isFailing, problem is not null);
         if (problem is not null && !wasFailing)
@@ -121,6 +123,7 @@ internal sealed class PolledSeedSource(
         return list with
         {
             IsComplete = list.IsComplete && problem is null,
+            Listed = isFresh ? list.Listed : null,
         };
     }
 
@@ -129,7 +132,7 @@ internal sealed class PolledSeedSource(
         "CA1031:Do not catch general exception types",
         Justification = "It may be the application's code, and the node goes on without it."
     )]
-    private async Task<(ISeedSource Seeds, string? Problem)> TryReadAsync(CancellationToken cancellationToken)
+    private async Task<(ISeedSource Seeds, string? Problem, bool IsFresh)> TryReadAsync(CancellationToken cancellationToken)
     {
         // This limits real I/O, such as a DNS lookup, so it uses the real clock.
         using var timeout = new TimeLimit(Timeout, linked: cancellationToken);
@@ -140,7 +143,7 @@ internal sealed class PolledSeedSource(
             reading.IgnoreFailure();
             var (seeds, problem) = await reading.WaitAsync(timeout.Token).ConfigureAwait(false);
             _last = seeds;
-            return (seeds, problem);
+            return (seeds, problem, IsFresh: true);
         }
         catch (Exception exception)
         {
@@ -150,7 +153,8 @@ internal sealed class PolledSeedSource(
             var cause = exception.InnerException as AuthenticationException ?? exception;
             return (
                 keepsLast ? _last : StaticSeedSource.None,
-                cause is OperationCanceledException ? $"It did not respond within {Timeout.TotalSeconds} s." : cause.Message
+                cause is OperationCanceledException ? $"It did not respond within {Timeout.TotalSeconds} s." : cause.Message,
+                IsFresh: false
             );
         }
     }

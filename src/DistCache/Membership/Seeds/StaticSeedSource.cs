@@ -9,5 +9,8 @@ internal sealed class StaticSeedSource(IEnumerable<PeerAddressRange> addresses) 
 
     private readonly PeerAddressRange[] _addresses = [.. addresses];
 
-    public ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken) => new(new SeedList(_addresses, IsComplete: true));
+    public string? Name => null;
+
+    public ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken) =>
+        new(new SeedList(_addresses, IsComplete: true) { Listed = _addresses });
 }

@@ -38,6 +38,9 @@ internal sealed class AbsentMember(NodeIdentity identity, PeerAddress address)
     /// <summary>The process seemed to have ended at some time, so subscribers expect no more messages from it.</summary>
     public bool HasStoppedPublishing { get; set; }
 
+    /// <summary>The member held no entries.</summary>
+    public bool IsClient { get; set; }
+
     /// <summary>The member had announced its leave before it died.</summary>
     public bool WasLeaving { get; set; }
 

@@ -48,6 +48,7 @@ internal sealed class AbsentMembers(TimeProvider time)
                 if (row.DiedAt is null)
                 {
                     row.DiedAt = time.GetTimestamp();
+                    row.IsClient = member.IsClient;
                     row.WasLeaving = _leaving.Contains(row.Identity);
                 }
             }
@@ -131,6 +132,19 @@ internal sealed class AbsentMembers(TimeProvider time)
         lock (_lock)
         {
             return (_rows.FindAll(MayBeCutOffLocked), _lastCutOffEnd);
+        }
+    }
+
+    /// <summary>
+    /// The servers that are dead in this node's view, and may be running behind a partition. A server leaves this list when it returns, when
+    /// another member has its address, 10 s after its address on this machine began to refuse connections, 60 s after the source of seeds
+    /// has dropped it, or when an operator forgets it. A server that the seeds do not name also leaves it after <see cref="Limit"/>.
+    /// </summary>
+    public IReadOnlyList<AbsentMember> FindUnexplained()
+    {
+        lock (_lock)
+        {
+            return _rows.FindAll(row => !row.IsClient && MayBeCutOffLocked(row));
         }
     }
 
