@@ -32,7 +32,7 @@ public sealed class MemberReport
     /// <summary>Why a live member has not answered; null if it has answered or is gone.</summary>
     public string? Problem { get; internal init; }
 
-    /// <summary>The release of its library, such as <c>0.4.0</c>.</summary>
+    /// <summary>The release of its library, such as <c>0.5.0</c>.</summary>
     public string? Release { get; internal init; }
 
     /// <summary>The entries that it holds, as a primary or as a replica.</summary>
