@@ -52,6 +52,9 @@ internal interface ILockLease
     // What is left of the wait of the call that acquired the lock.
     TimeSpan WaitLeft { get; }
 
+    // After TryBeginRenewalsAsync has returned false: why the lock was not confirmed; null if another caller may hold it.
+    Exception? Refusal { get; }
+
     ValueTask<bool> ExtendAsync(TimeSpan lease, CancellationToken cancellationToken);
 
     // Turns a new lock with a fixed lease into a renewing one, whose renewals end when the handle has been collected. False if the caller

@@ -33,6 +33,7 @@ internal sealed class CacheEngine : IDisposable
         var pauseDetector = new PauseDetector(routing, departed, time, seams.ActivityTime, replication.Timeouts, tasks);
         Context = new NodeContext(routing, Memory.Store, peerClient, tasks, seams.Clock, time, replication, logger)
         {
+            Gone = new GoneMembers(time, seams.IsOnThisMachine, options.Cluster.DetectGoneMembers),
             IsLocalCache = !seams.MayHavePeers,
         };
 

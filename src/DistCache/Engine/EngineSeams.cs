@@ -42,6 +42,9 @@ internal sealed record EngineSeams(
     /// <summary>Creates a transport for one use after the stop, which has closed <see cref="Transport"/>; null if there is none.</summary>
     public Func<IPeerTransport>? ConnectAfterStop { get; init; }
 
+    /// <summary>Whether an address belongs to the machine of this node, so that no partition can hide a process there.</summary>
+    public Func<PeerAddress, bool> IsOnThisMachine { get; init; } = static _ => false;
+
     /// <summary>Where entries are saved; null if they are not.</summary>
     public IDisk? Disk { get; init; }
 

@@ -72,7 +72,7 @@ public static class DistCacheLockExtensions
         ArgumentNullException.ThrowIfNull(cache);
         lease ??= CacheLockOptions.Default.Lease;
         LockLimits.CheckRenewingLease(lease.Value);
-        while (await cache.TryLockAsync(name, lease.Value, waitAtMost, cancellationToken).ConfigureAwait(false) is { } held)
+        while (await RenewingCall.TryLockAsync(cache, name, lease.Value, waitAtMost, cancellationToken).ConfigureAwait(false) is { } held)
         {
             if (await TryBeginRenewalsAsync(held, cancellationToken).ConfigureAwait(false))
             {
@@ -85,7 +85,7 @@ public static class DistCacheLockExtensions
                 waitAtMost = held.Lease.WaitLeft;
                 if (waitAtMost <= TimeSpan.Zero)
                 {
-                    break;
+                    return held.Lease.Refusal is { } refusal ? throw refusal : null;
                 }
             }
         }

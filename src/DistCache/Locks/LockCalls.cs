@@ -23,7 +23,11 @@ internal sealed record NodeLocks(
 );
 
 /// <summary>The arguments of one call for a lock, with the timestamp at which the call began.</summary>
-internal readonly record struct LockCall(byte[] Key, TimeSpan Lease, long BeganAt, TimeSpan WaitAtMost);
+internal readonly record struct LockCall(byte[] Key, TimeSpan Lease, long BeganAt, TimeSpan WaitAtMost)
+{
+    /// <summary>The lock is going to renew itself: see <see cref="RenewingCall"/>.</summary>
+    public bool IsRenewing { get; init; }
+}
 
 /// <summary>The entry of a lock as its owners have it.</summary>
 /// <param name="Version">The entry's version.</param>
@@ -51,11 +55,24 @@ internal sealed class LockCalls(
     /// <summary>See <see cref="IDistCache.TryLockAsync"/>. The arguments are checked.</summary>
     public async ValueTask<CacheLock?> TryLockAsync(byte[] key, TimeSpan lease, TimeSpan waitAtMost, CancellationToken cancellationToken)
     {
-        var call = new LockCall(key, lease, _time.GetTimestamp(), waitAtMost);
+        var call = new LockCall(key, lease, _time.GetTimestamp(), waitAtMost) { IsRenewing = RenewingCall.IsRunning };
         await waitForStart(cancellationToken).ConfigureAwait(false);
-        return waitAtMost > TimeSpan.Zero
-            ? await WaitInLineAsync(call, cancellationToken).ConfigureAwait(false)
-            : await AskOnceAsync(call, cancellationToken).ConfigureAwait(false);
+        if (call.IsRenewing && locks.Quorum.WaitForFirstElectorateAsync(cancellationToken) is { IsCompletedSuccessfully: false } first)
+        {
+            await first.ConfigureAwait(false);
+            call = call with { BeganAt = _time.GetTimestamp() };
+        }
+
+        var held =
+            waitAtMost > TimeSpan.Zero
+                ? await WaitInLineAsync(call, cancellationToken).ConfigureAwait(false)
+                : await AskOnceAsync(call, cancellationToken).ConfigureAwait(false);
+        if (held is null && call.IsRenewing && locks.Quorum.IsNeeded)
+        {
+            await ThrowIfNoQuorumAsync(cancellationToken).ConfigureAwait(false);
+        }
+
+        return held;
     }
 
     /// <summary>Gives a held lock the lease that <paramref name="acquire"/> names.</summary>
@@ -140,6 +157,18 @@ internal sealed class LockCalls(
             : "The renewing lock was not confirmed: fewer nodes answered in time than Replication.MinimumMembers requires."
         );
 
+    /// <summary>
+    /// Without a quorum, the lock's entry may belong to another caller that is only asking for its confirmation. Then nobody holds the lock.
+    /// </summary>
+    private async Task ThrowIfNoQuorumAsync(CancellationToken cancellationToken)
+    {
+        var result = await _time.Rejoin(locks.Quorum.ProbeAsync().WaitAsync(cancellationToken)).ConfigureAwait(false);
+        if (result != Confirmation.Confirmed)
+        {
+            throw FailureOf(result);
+        }
+    }
+
     private async ValueTask<CacheLock?> AskOnceAsync(LockCall call, CancellationToken cancellationToken)
     {
         var attempt = BeginAttempt(call, waiter: null, cancellationToken);
@@ -197,7 +226,10 @@ internal sealed class LockCalls(
     private Attempt BeginAttempt(LockCall call, LockWaiters.Waiter? waiter, CancellationToken cancellationToken)
     {
         // Each attempt has its own id, because a failed attempt is released in the background.
-        var request = locks.Coordinator.NewAcquire(call.Key, call.Lease, waiter);
+        var request = locks.Coordinator.NewAcquire(call.Key, call.Lease, waiter) with
+        {
+            IsExpendable = call.IsRenewing && locks.Quorum.ReliesOnVotersAlone,
+        };
         var start = Moment.Now(_time);
         var reply = ObserveAsync(Operation.Lock, call.Key, () => locks.Coordinator.AcquireAsync(request, cancellationToken));
         return new Attempt(request, start, reply);

@@ -112,7 +112,11 @@ internal sealed class LockCoordinator(
     private static RemainingTime RemainingOf(TimeSpan lease) => new((long)Math.Ceiling(lease.TotalMilliseconds), 0, 0);
 
     private static CompareAndSetRequest ReleaseOf(CompareAndSetRequest acquire, ChangeCondition condition, EntryVersion version) =>
-        new(acquire.Key, condition, version, Remove: true, KeepsExpiration: false, default, default, 0) { LockId = acquire.Value };
+        new(acquire.Key, condition, version, Remove: true, KeepsExpiration: false, default, default, 0)
+        {
+            LockId = acquire.Value,
+            IsExpendable = acquire.IsExpendable,
+        };
 
     private void ReleaseInBackground(CompareAndSetRequest release, CompareAndSetRequest acquire) =>
         tasks.Retry(nameof(LockCoordinator), within: TimeSpan.FromMilliseconds(acquire.Remaining.Absolute), async () =>

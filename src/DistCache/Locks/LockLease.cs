@@ -45,6 +45,7 @@ internal sealed class LockLease : ILockLease
     private bool _isVersionInDoubt;
     private TimeSpan _lease;
     private LockClaim? _claim;
+    private Confirmation _lastClaim = Confirmation.Confirmed;
 
     // The holder relies on the lock for _duration from _start.
     private Moment _start;
@@ -94,6 +95,19 @@ internal sealed class LockLease : ILockLease
     }
 
     public TimeSpan WaitLeft => _call.WaitAtMost - _time.GetElapsedTime(_call.BeganAt);
+
+    public Exception? Refusal =>
+        _lastClaim switch
+        {
+            Confirmation.Held => null,
+            Confirmation.Confirmed => new DistCacheUnavailableException(
+                "The lock was free, but its lease had ended before the lock was confirmed. Try again, or use a longer lease."
+            )
+            {
+                IsTimeOut = true,
+            },
+            var failure => _calls.FailureOf(failure),
+        };
 
     private TimeSpan Left => IsEndless ? _duration : _duration - _start.AgeBy(_time);
 
@@ -188,7 +202,7 @@ internal sealed class LockLease : ILockLease
         for (var retries = 0L; IsHeld(); retries++)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            var confirmation = await ClaimOnceAsync().ConfigureAwait(false);
+            var confirmation = _lastClaim = await ClaimOnceAsync().ConfigureAwait(false);
             if (confirmation == Confirmation.Confirmed)
             {
                 return true;

@@ -36,6 +36,9 @@ internal sealed record LockClaim(ulong Lock, ulong Holder, bool NeedsMajority)
 {
     /// <summary>The lineage of the electorate that was asked to confirm the claim; 0 before that.</summary>
     public ulong Lineage { get; set; }
+
+    /// <summary>All probes have the same holder, so none refuses another.</summary>
+    public static LockClaim ForProbe(bool needsMajority) => new(Lock: 0, Holder: 0, needsMajority);
 }
 
 /// <summary>
@@ -112,6 +115,16 @@ internal sealed class LockQuorum(
             ? await majority.Votes.ConfirmAsync(claim, Drift * duration, isRenewal).ConfigureAwait(false)
             : confirmation;
     }
+
+    /// <summary>Finds out whether this node could have a lock confirmed now.</summary>
+    public Task<Confirmation> ProbeAsync() => ConfirmAsync(LockClaim.ForProbe(NeedsMajority), TimeSpan.Zero, isRenewal: false);
+
+    /// <inheritdoc cref="FirstElectorate.WaitAsync"/>
+    public Task WaitForFirstElectorateAsync(CancellationToken cancellationToken) =>
+        NeedsMajority ? majority.FirstElectorate.WaitAsync(cancellationToken) : Task.CompletedTask;
+
+    /// <summary>The voters alone keep a second holder out, so a lock need not wait for saved files that may have its entry.</summary>
+    public bool ReliesOnVotersAlone => NeedsMajority && MinimumMembers == 1;
 
     /// <summary>Tells the members to forget the holder. If too few of them answer, further attempts follow in the background.</summary>
     public async Task WithdrawAsync(LockClaim claim)

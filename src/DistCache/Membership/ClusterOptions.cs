@@ -111,6 +111,14 @@ public sealed class ClusterOptions
     public ClusterProfile Profile { get; set; } = ClusterProfile.Lan;
 
     /// <summary>
+    /// Whether the cluster finds out by itself that a silent member is gone for good, so that locks and sessions no longer wait for it.
+    /// Default: true. A member is gone when a DNS name, a file, a URL or <see cref="FindSeeds"/> has stopped listing it, when its address on
+    /// this machine refuses connections, or when another member has its address. Turn this off if a cut-off instance can get an outdated
+    /// list of seeds for more than 30 s. A lost majority then needs <c>DistCacheCluster.ForgetAsync</c>.
+    /// </summary>
+    public bool DetectGoneMembers { get; set; } = true;
+
+    /// <summary>
     /// The longest time that the start of the host, or the first use of the cache, waits for the cluster. 0 to 5 minutes. Default: 5 s.
     /// </summary>
     public TimeSpan JoinTimeout { get; set; } = TimeSpan.FromSeconds(5);

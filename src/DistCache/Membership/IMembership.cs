@@ -8,7 +8,17 @@ internal interface IMembership : IPeerHandler, IAsyncDisposable
     /// <summary>Raised in order, one at a time and outside all locks. <see cref="View"/> is at least as new as the raised view.</summary>
     event Action<MembershipView>? ViewChanged;
 
+    /// <summary>Raised outside all locks for each answer of the seeds, also of a fixed list.</summary>
+    event Action<SeedAnswer>? SeedsAnswered
+    {
+        add { }
+        remove { }
+    }
+
     MembershipView View { get; }
+
+    /// <inheritdoc cref="ISeedSource.Name"/>
+    string? SeedSource => null;
 
     /// <summary>A node responds at a seed's address and rejects this node.</summary>
     bool IsRejected { get; }
@@ -33,6 +43,9 @@ internal interface IMembership : IPeerHandler, IAsyncDisposable
 
     /// <summary>Tells every member that this node has left.</summary>
     Task LeftAsync(CancellationToken cancellationToken);
+
+    /// <summary>Reads and dials the seeds in the background, unless an attempt has begun within the last seconds.</summary>
+    void ReadSeedsSoon() { }
 
     /// <summary>Takes a new incarnation, which tells the others that this node has cleared its data.</summary>
     void ResetAndRejoin();

@@ -7,6 +7,12 @@ namespace DistCache.Protocol;
 internal sealed record Voter(ulong Id, NodeIdentity Identity, PeerAddress Address)
 {
     public NodeName Name => Identity.Name;
+
+    /// <summary>
+    /// The server promises to stop voting before its source of seeds can declare it gone. Release 0.4 makes no such promise, and drops this
+    /// field.
+    /// </summary>
+    public bool Fences { get; init; }
 }
 
 /// <summary>The servers of which a quorum must confirm each renewing lock. See docs/decisions/0039.</summary>
@@ -20,6 +26,9 @@ internal sealed record Electorate(ulong Lineage, long Number, IReadOnlyList<Vote
     /// quorum.
     /// </summary>
     public bool HasQuorum(Func<Voter, bool> isChosen) => (2 * Voters.Count(isChosen)) + (isChosen(Voters[0]) ? 1 : 0) > Voters.Count;
+
+    /// <summary>Whether the voters vote under a lease from their source of seeds. One voter without that promise releases all.</summary>
+    public bool IsFenced => Voters.All(static voter => voter.Fences);
 
     public bool Has(ulong id) => Voters.Any(voter => voter.Id == id);
 

@@ -26,6 +26,9 @@ internal sealed record NodeContext(
     ILogger Logger
 )
 {
+    /// <summary>Knows which absent members will not return.</summary>
+    public required GoneMembers Gone { get; init; }
+
     /// <summary>The node has no port, so it never has a peer.</summary>
     public bool IsLocalCache { get; init; }
 }

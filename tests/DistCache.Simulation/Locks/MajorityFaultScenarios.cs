@@ -133,7 +133,7 @@ internal sealed class MajorityFaultScenarios : MajorityScenario
         Start(Nodes[0]);
 
         Simulation.Run(28 * Second);
-        ExpectRefusal(Nodes[0], "A seed or a member is silent");
+        Assert.That(StatusOf(Nodes[0]).Problem, Does.Contain("A seed or a member is silent"));
         ExpectHolder(within: Second, Nodes[1..]);
 
         Simulation.RunUntil(() => Job.Holders.Length == 2, 15 * Second, "the documented gap opens");

@@ -76,4 +76,13 @@ internal static partial class Log
 
     [LoggerMessage(694, LogLevel.Information, "An operator has declared the server {Node} gone. Renewing locks no longer wait for it.")]
     public static partial void VoterForgotten(ILogger logger, string node);
+
+    [LoggerMessage(
+        695,
+        LogLevel.Warning,
+        "This server has stopped voting on renewing locks. For {Seconds} s the seeds from {Source} have not listed it and not all other "
+            + "instances have answered, so these may take it for gone. Look for a network partition, an outage of that source, or a long "
+            + "pause of this process."
+    )]
+    public static partial void ServerFenced(ILogger logger, string source, double seconds);
 }

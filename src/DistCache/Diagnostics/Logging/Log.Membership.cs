@@ -86,4 +86,7 @@ internal static partial class Log
         Message = "This node now advertises {Address} and is {Node}. It took the address from its connection to another node."
     )]
     public static partial void AddressFound(ILogger logger, LogLevel level, PeerAddress address, NodeName node);
+
+    [LoggerMessage(216, LogLevel.Information, "Member {Member} is gone for good, because {Reason}.")]
+    public static partial void MemberIsGone(ILogger logger, string member, string reason);
 }

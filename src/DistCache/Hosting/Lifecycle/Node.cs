@@ -73,6 +73,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         {
             MayHavePeers = HasPort,
             ConnectAfterStop = CreateTransport,
+            IsOnThisMachine = ThisMachine.Has,
             LifetimeTime = applicationTime == time ? time : new LifetimeClock(applicationTime),
             ActivityTime = time == TimeProvider.System ? new DedicatedThreadTimeProvider() : time,
             LocalSweepTime = time == TimeProvider.System ? SweepThread.Shared : null,

@@ -49,6 +49,7 @@ internal sealed class ElectorateChange(LocalVoter localVoter, HolderRecords reco
         if (reply is VoterState { Self.Id: not 0, Electorate: { } electorate } state)
         {
             localVoter.Handle(new InstallRequest(localVoter.State.Self.Id, electorate, state.HoldOffMilliseconds, state.Records));
+            localVoter.NoteGone(state.Gone);
         }
     }
 

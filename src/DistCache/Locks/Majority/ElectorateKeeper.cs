@@ -25,6 +25,7 @@ internal sealed class ElectorateKeeper(
     /// <summary>The delay for each rank, and between two rounds without progress. A change takes a few round trips.</summary>
     private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(400);
 
+    private readonly GoneVoters _goneVoters = new(context);
     private volatile IMembership? _membership;
     private volatile bool _isWanted;
     private volatile bool _isReleased;
@@ -43,7 +44,7 @@ internal sealed class ElectorateKeeper(
     /// <summary>Whether the voters are the servers that should vote.</summary>
     public bool IsInStep =>
         localVoter.State is { Electorate: { } electorate, IsSealed: false, IsLeaving: false } state
-        && electorate.Has(state.Self.Id)
+        && electorate.Voters.Any(voter => voter.Id == state.Self.Id && voter.Fences == state.Self.Fences)
         && electorate
             .Voters.OrderBy(static voter => voter.Name)
             .Select(static voter => (voter.Identity, voter.Address))
@@ -160,7 +161,8 @@ internal sealed class ElectorateKeeper(
     private async Task RunRoundAsync(VoterState before)
     {
         var present = before.Electorate!;
-        var survey = await calls.SurveyAsync(VoterCalls.Read).ConfigureAwait(false);
+        var rivals = _goneVoters.FindRivalsToAsk(before);
+        var survey = await calls.SurveyAsync(VoterCalls.Read, rivals?.Select(static rival => rival.Address) ?? []).ConfigureAwait(false);
         if (!ReferenceEquals(present, localVoter.State.Electorate))
         {
             return;
@@ -174,11 +176,12 @@ internal sealed class ElectorateKeeper(
 
         localVoter.NoteGone([
             .. before.KnownVoters.Where(survey.ProvesGone).Select(static voter => voter.Id),
+            .. _goneVoters.Judge(before, rivals, survey),
             .. survey.States.SelectMany(static state => state.Gone),
         ]);
         if (survey.IsComplete && FindReasonToAbandon(present, survey) is { } reason)
         {
-            founding.Abandon(present);
+            founding.Abandon();
             Log.VotersAbandoned(context.Logger, reason);
             var alert = new VoterStateRequest(Inquiry.Alert, localVoter.State.Gone);
             await Task.WhenAll(survey.StatesIn(present).Select(state => calls.AskAsync(state.Self.Address, alert))).ConfigureAwait(false);

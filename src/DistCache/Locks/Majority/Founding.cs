@@ -13,19 +13,20 @@ namespace DistCache.Locks;
 internal sealed class Founding(NodeContext context, LocalVoter localVoter, VoterCalls calls, ElectorateChange change, Random random)
 {
     /// <summary>How long a new server waits for servers that it has not met, which may have an electorate.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
-    /// <summary>The lineages that this server has abandoned. It returns to such a lineage only while that lineage works.</summary>
-    private readonly HashSet<ulong> _abandoned = [];
-
+    private readonly GoneMembers _gone = context.Gone;
     private volatile string? _obstacle;
+    private volatile bool _waitsForListedSeeds;
 
     /// <summary>Why the last attempt has founded nothing, in whole sentences; null if it only waits for another founder.</summary>
     public string? Obstacle => _obstacle;
 
-    public void Abandon(Electorate electorate)
+    /// <summary>The source lists instances that do not answer. That ends when the platform drops them, if they are dead.</summary>
+    public bool WaitsForListedSeeds => _waitsForListedSeeds;
+
+    public void Abandon()
     {
-        _abandoned.Add(electorate.Lineage);
         _obstacle = null;
         localVoter.Abandon();
     }
@@ -36,19 +37,33 @@ internal sealed class Founding(NodeContext context, LocalVoter localVoter, Voter
     {
         var startedAt = context.Time.GetTimestamp();
         var members = context.Routing.Current.Others.Select(static member => member.Address);
-        var survey = await calls
-            .SurveyAsync(new VoterStateRequest(Inquiry.Found, []), members.Concat(RemoteSeeds(membership)))
-            .ConfigureAwait(false);
+        var asked = members.Concat(RemoteSeeds(membership)).Concat(FindRivals().Select(static rival => rival.Address));
+        var survey = await calls.SurveyAsync(new VoterStateRequest(Inquiry.Found, []), asked).ConfigureAwait(false);
         if (survey.Latest.ToList() is [_, ..] lineages)
         {
             var source = lineages.Find(state => survey.Works(state.Electorate!))
-                ?? lineages.Find(state => !_abandoned.Contains(state.Electorate!.Lineage));
+                ?? lineages.Find(state => !localVoter.HasAbandoned(state.Electorate!.Lineage));
             await (source is null ? Task.CompletedTask : change.FetchAsync(source.Self.Address)).ConfigureAwait(false);
             return;
         }
 
         var holdOff = survey.States.Select(static state => state.HoldOffMilliseconds).DefaultIfEmpty().Max();
-        _obstacle = FindLackOfServers(survey) ?? (holdOff > 0 ? null : FindUnmetServers(membership, survey, age));
+        var silentMajority = holdOff > 0 ? null : FindSilentMajority(survey);
+        _waitsForListedSeeds |= silentMajority is not null;
+        _obstacle = FindLackOfServers(survey)
+            ?? FindLackOfAnswers(survey)
+            ?? (holdOff > 0 ? null : FindUnmetServers(membership, survey, age) ?? silentMajority);
+        if (_obstacle is not null && age < FirstElectorate.ExtendedLimit)
+        {
+            _gone.Hurry();
+        }
+
+        if (_obstacle is null && MustTakePromiseBack(survey))
+        {
+            localVoter.Promise(fences: false);
+            return;
+        }
+
         Voter[] voters =
         [
             .. survey.States.Where(static state => !state.IsLeaving).Select(static state => state.Self).OrderBy(static voter => voter.Name),
@@ -61,7 +76,13 @@ internal sealed class Founding(NodeContext context, LocalVoter localVoter, Voter
         if (_obstacle is null && isFounder && context.Time.GetElapsedTime(startedAt) < 2 * calls.Limit)
         {
             holdOff = survey.HasClientWithElectorate ? (int)LockQuorum.LongestConfirmation.TotalMilliseconds : holdOff;
-            var first = new Electorate(NewLineage(), Number: 1, isAlone ? [self] : voters);
+
+            // The oldest server breaks ties, because a new one is more likely to crash.
+            var first = new Electorate(
+                NewLineage(),
+                Number: 1,
+                isAlone ? [self] : [.. voters.OrderBy(static voter => voter.Identity.Incarnation)]
+            );
             localVoter.Found(new InstallRequest(self.Id, first, holdOff, Records: default), recently: 3 * calls.Limit);
             await change.InstallAsync(voters).ConfigureAwait(false);
         }
@@ -78,6 +99,59 @@ internal sealed class Founding(NodeContext context, LocalVoter localVoter, Voter
             ? $"The server {silent.Name} has not answered yet."
             : null;
     }
+
+    /// <summary>With a dynamic source, a server must have heard from the source. After a fence, it must have heard from every rival.</summary>
+    private string? FindLackOfAnswers(Survey survey)
+    {
+        if (_gone.Source is not { } source)
+        {
+            return null;
+        }
+
+        if (!_gone.Listing.HasAnswered)
+        {
+            return $"The seeds from {source} have never listed an instance, so this server cannot know whether others run. Correct "
+                + "Cluster.Seeds, or repair that source. A server that always runs alone needs no seeds.";
+        }
+
+        var own = localVoter.Read();
+        if (!own.IsFenced && !survey.States.Any(static state => state is { IsFenced: true, IsLeaving: false }))
+        {
+            return null;
+        }
+
+        return survey.FindUnaccounted(FindRivals()).ToArray() is [var rival, ..]
+                ? $"The seeds from {source} stopped listing this server or its neighbours, so {rival.Address}, which does not answer, may "
+                    + "have chosen new voters. This ends when it answers, or when the seeds have dropped it. If its process has ended, "
+                    + $"\"distcache forget {NameAt(rival.Address)}\" ends it at once."
+            : own.IsFenced && localVoter.LeaseLeft <= TimeSpan.Zero ? $"The seeds from {source} have stopped listing this server."
+            : null;
+    }
+
+    /// <summary>The platform says that these instances run. If they are not fewer than this side, they are likely to have the voters.</summary>
+    private string? FindSilentMajority(Survey survey)
+    {
+        PeerAddress[] silent =
+        [
+            .. FindRivals()
+                .Where(rival => rival.IsListed && !survey.IsRefusing(rival.Address) && !survey.HasAnswerFromHostOf(rival.Address))
+                .Select(static rival => rival.Address)
+                .DistinctBy(static address => address.Host),
+        ];
+        return silent.Length > 0 && silent.Length >= survey.States.Count(static state => state is not { IsFenced: true, IsLeaving: true })
+            ? $"The seeds from {_gone.Source} list instances that do not answer and may hold locks, such as {silent[0]}. This ends when "
+                + "more than half of the instances answer. Repair the network, or remove dead instances from that source."
+            : null;
+    }
+
+    /// <summary>An unlisted server that founds beside silent seeds could never renew its lease.</summary>
+    private bool MustTakePromiseBack(Survey survey) =>
+        localVoter.State.Self.Fences && !_gone.Listing.ListsAllServers && survey.FindUnaccounted(FindRivals()).Any();
+
+    private IReadOnlyList<Rival> FindRivals() => _gone.Source is null ? [] : _gone.Listing.FindRivals();
+
+    private string NameAt(PeerAddress address) =>
+        context.Routing.Members.Servers.LastOrDefault(server => server.Address == address)?.Name.ToString() ?? address.ToString();
 
     private string? FindUnmetServers(IMembership membership, Survey survey, TimeSpan age)
     {

@@ -14,6 +14,10 @@ namespace DistCache.Locks;
 /// </code>
 /// A server that has installed an electorate has the records of all earlier electorates, even if it is no voter. So it can install that
 /// electorate on others.
+/// <para>
+/// A voter also abandons its lineage when the lease of its <see cref="Fence"/> runs out. Each step checks that first, so that a process
+/// which continues after a pause neither votes nor renews the lease before it has noticed.
+/// </para>
 /// </summary>
 internal sealed class LocalVoter
 {
@@ -27,10 +31,20 @@ internal sealed class LocalVoter
 
     private readonly Lock _lock = new();
     private readonly RoutingManager _routingManager;
+    private readonly GoneMembers _gone;
     private readonly HolderRecords _records;
     private readonly TimeProvider _time;
     private readonly Random _random;
+
+    /// <summary>The lineages that this server has abandoned. It returns to such a lineage only while that lineage works.</summary>
+    private readonly HashSet<ulong> _abandoned = [];
+
     private volatile VoterState _state;
+    private (Moment Start, TimeSpan Duration) _lease;
+
+    /// <summary>The last electorate that this server has installed was fenced, whether the server still has it or not.</summary>
+    private bool _needsLease;
+
     private (long Since, int Milliseconds) _holdOff;
     private long? _rivalSeenAt;
     private bool _isInDoubt;
@@ -38,8 +52,8 @@ internal sealed class LocalVoter
 
     public LocalVoter(NodeContext context, HolderRecords records, Random random, bool votes)
     {
-        (_routingManager, _records, _time, _random) = (context.Routing, records, context.Time, random);
-        _state = new VoterState(WithId(votes ? NewId() : 0));
+        (_routingManager, _gone, _records, _time, _random) = (context.Routing, context.Gone, records, context.Time, random);
+        _state = new VoterState(WithId(votes ? NewId() : 0, fences: false));
     }
 
     /// <summary>False on a client, and on a server without the setting.</summary>
@@ -54,6 +68,18 @@ internal sealed class LocalVoter
     /// <summary>Another member has news that may end this server's lineage.</summary>
     public bool IsAlerted => Volatile.Read(ref _isAlerted);
 
+    /// <summary>The rest of the lease; negative when it has run out.</summary>
+    public TimeSpan LeaseLeft
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return LeaseLeftLocked();
+            }
+        }
+    }
+
     public void Doubt() => Volatile.Write(ref _isInDoubt, true);
 
     public void ClearDoubts()
@@ -66,6 +92,7 @@ internal sealed class LocalVoter
     {
         lock (_lock)
         {
+            CheckLeaseLocked();
             return ReadLocked(withRecords);
         }
     }
@@ -80,6 +107,7 @@ internal sealed class LocalVoter
 
         lock (_lock)
         {
+            CheckLeaseLocked();
             if (_state.Electorate is { } own && own.Lineage == request.Lineage && own.Number > request.Number)
             {
                 return new VoteReply(Vote.Abstains, own);
@@ -106,6 +134,7 @@ internal sealed class LocalVoter
         NoteGone(request.Gone);
         lock (_lock)
         {
+            CheckLeaseLocked();
             if (request.Inquiry == Inquiry.Alert)
             {
                 Volatile.Write(ref _isAlerted, true);
@@ -123,6 +152,7 @@ internal sealed class LocalVoter
     {
         lock (_lock)
         {
+            CheckLeaseLocked();
             if (!IsAskedLocked(request.To, request.Lineage, request.Number) || request.Ballot.CompareTo(_state.Promised) < 0)
             {
                 return Superseded;
@@ -161,8 +191,40 @@ internal sealed class LocalVoter
     {
         lock (_lock)
         {
-            _state = new VoterState(WithId(NewId())) { Gone = [.. _state.Gone, _state.Self.Id], IsLeaving = _state.IsLeaving };
-            _holdOff = (_time.GetTimestamp(), (int)LockQuorum.LongestConfirmation.TotalMilliseconds);
+            AbandonLocked();
+        }
+    }
+
+    public bool HasAbandoned(ulong lineage)
+    {
+        lock (_lock)
+        {
+            return _abandoned.Contains(lineage);
+        }
+    }
+
+    /// <summary>Makes or takes back the promise of <see cref="Voter.Fences"/>. It takes effect with the next electorate.</summary>
+    public void Promise(bool fences)
+    {
+        lock (_lock)
+        {
+            if (_state.Self.Fences != fences)
+            {
+                _state = _state with { Self = WithId(_state.Self.Id, fences) };
+            }
+        }
+    }
+
+    /// <summary>Never shortens the lease, and never makes up for a lease that has run out meanwhile.</summary>
+    public void RenewLease(Moment start, TimeSpan duration)
+    {
+        lock (_lock)
+        {
+            CheckLeaseLocked();
+            if (_lease == default || duration - start.AgeBy(_time) > LeaseLeftLocked())
+            {
+                _lease = (start, duration);
+            }
         }
     }
 
@@ -185,8 +247,48 @@ internal sealed class LocalVoter
         }
     }
 
+    private TimeSpan LeaseLeftLocked() => _lease.Duration - _lease.Start.AgeBy(_time);
+
+    private void CheckLeaseLocked()
+    {
+        if (!_needsLease || LeaseLeftLocked() > TimeSpan.Zero)
+        {
+            return;
+        }
+
+        // A server that is no voter keeps the electorate, so that its callers get locks for as long as the voters confirm them.
+        if (_state.KnownVoters.Any(voter => voter.Id == _state.Self.Id))
+        {
+            AbandonLocked();
+        }
+
+        _state = _state.IsFenced ? _state : _state with { IsFenced = true };
+    }
+
+    private void AbandonLocked()
+    {
+        if (_state.Electorate is { } electorate)
+        {
+            _abandoned.Add(electorate.Lineage);
+        }
+
+        _state = new VoterState(WithId(NewId(), _state.Self.Fences))
+        {
+            Gone = [.. _state.Gone, _state.Self.Id],
+            IsLeaving = _state.IsLeaving,
+            IsFenced = _state.IsFenced,
+        };
+        _holdOff = (_time.GetTimestamp(), (int)LockQuorum.LongestConfirmation.TotalMilliseconds);
+    }
+
+    /// <summary>A server whose source has never answered cannot know its rivals, and a server without a lease must not vote.</summary>
+    private bool IsUnvouchedLocked() =>
+        (_state.Electorate is null && _gone.Source is not null && !_gone.Listing.HasAnswered)
+        || ((_needsLease || _state.Self.Fences) && LeaseLeftLocked() <= TimeSpan.Zero);
+
     private void InstallLocked(InstallRequest request)
     {
+        CheckLeaseLocked();
         var (old, next) = (_state.Electorate, request.Electorate);
         if (!Votes || request.To != _state.Self.Id || (old is not null && !next.Succeeds(old)))
         {
@@ -201,6 +303,8 @@ internal sealed class LocalVoter
             Gone = [.. _state.Gone.Where(next.Has)],
             IsLeaving = _state.IsLeaving,
         };
+        _needsLease = next.IsFenced && _gone.Source is not null;
+        CheckLeaseLocked();
         Volatile.Write(ref _isInDoubt, false);
     }
 
@@ -210,7 +314,8 @@ internal sealed class LocalVoter
     private VoterState ReadLocked(bool withRecords) =>
         _state with
         {
-            Self = WithId(_state.Self.Id),
+            Self = WithId(_state.Self.Id, _state.Self.Fences),
+            IsLeaving = _state.IsLeaving || (Votes && IsUnvouchedLocked()),
             HoldOffMilliseconds = HoldOffLocked(),
             Records = withRecords ? _records.Export() : default,
         };
@@ -218,10 +323,10 @@ internal sealed class LocalVoter
     private int HoldOffLocked() =>
         (int)Math.Max(0, Math.Ceiling(_holdOff.Milliseconds - _time.GetElapsedTime(_holdOff.Since).TotalMilliseconds));
 
-    private Voter WithId(ulong id)
+    private Voter WithId(ulong id, bool fences)
     {
         var self = _routingManager.Members.Self;
-        return new Voter(id, self.Record.Identity, self.Address);
+        return new Voter(id, self.Record.Identity, self.Address) { Fences = fences };
     }
 
     private ulong NewId() => (ulong)_random.NextInt64(1, long.MaxValue);

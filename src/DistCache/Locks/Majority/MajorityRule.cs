@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -26,6 +27,7 @@ internal sealed class MajorityRule
     private readonly VoterCalls _calls;
     private readonly Founding _founding;
     private readonly ElectorateKeeper _keeper;
+    private readonly Fence _fence;
     private volatile bool _applies;
     private volatile bool _hasStarted;
     private ElectorateStatus? _reported;
@@ -43,11 +45,15 @@ internal sealed class MajorityRule
         _founding = new Founding(context, Voter, _calls, change, random);
         _keeper = new ElectorateKeeper(context, Voter, _calls, change, _founding, random);
         Votes = new MajorityVotes(context, Voter, _calls, _keeper, random);
+        _fence = new Fence(context, Voter, _calls);
+        FirstElectorate = new FirstElectorate(context, Votes, _founding);
     }
 
     public LocalVoter Voter { get; }
 
     public MajorityVotes Votes { get; }
+
+    public FirstElectorate FirstElectorate { get; }
 
     /// <summary>Whether this node's renewing locks need votes. A client follows the servers that it has last seen.</summary>
     public bool Applies()
@@ -61,11 +67,23 @@ internal sealed class MajorityRule
     }
 
     /// <summary>This node has its identity and its address.</summary>
-    public void Start() => _hasStarted = true;
+    public void Start()
+    {
+        if (Voter.Votes && _context.Gone.Source is not null)
+        {
+            // The promise holds from the start. Otherwise a server that crashes before its source lists it could never be declared gone.
+            Voter.RenewLease(Moment.Now(_context.Time), Fence.FirstLease);
+            Voter.Promise(fences: true);
+            _context.Tasks.RepeatAsync(nameof(Fence), Fence.Interval, _fence.RenewAsync).Forget();
+        }
+
+        _hasStarted = true;
+    }
 
     /// <summary>This node has found its cluster, or has given up waiting for it.</summary>
     public void Join(IMembership membership)
     {
+        FirstElectorate.Join();
         if (Voter.Votes)
         {
             _keeper.Join(membership);
@@ -94,10 +112,26 @@ internal sealed class MajorityRule
     /// <summary>The stopped node becomes a private cache, whose locks concern no other node.</summary>
     public void GoOnAlone() => _applies = false;
 
-    public PeerReply Handle(NodeIdentity from, VoterStateRequest request) =>
-        !_hasStarted ? Starting
-        : Voter.Votes ? Voter.Handle(from.Name, request)
-        : Voter.Read() with { Electorate = Votes.Electorate };
+    public PeerReply Handle(NodeIdentity from, VoterStateRequest request)
+    {
+        if (!_hasStarted)
+        {
+            return Starting;
+        }
+
+        // The reply may renew the sender's lease, so the time after which the sender counts as gone must begin again.
+        foreach (var voter in Voter.State.KnownVoters.Where(voter => voter.Identity == from))
+        {
+            _context.Gone.Listing.Touch(voter.Address);
+        }
+
+        // This server may be about to stop, and a newcomer never hears of the members that left before it came.
+        Voter.NoteGone(
+            Voter.State.KnownVoters.Where(voter => Survey.HasLeft(voter, _context.Routing.Members)).Select(static voter => voter.Id)
+        );
+        NoteForgotten(request.Forgotten);
+        return Voter.Votes ? Voter.Handle(from.Name, request) : Voter.Read() with { Electorate = Votes.Electorate };
+    }
 
     /// <summary>Null if the rule does not apply. Sends nothing.</summary>
     public ElectorateStatus? Describe()
@@ -112,7 +146,7 @@ internal sealed class MajorityRule
         var voters = electorate?.Voters ?? [];
         return new ElectorateStatus(
             NamesOf(voters),
-            NamesOf(voters.Where(voter => !IsPresent(voter))),
+            NamesOf(voters.Where(voter => !IsPresent(voter) && !HasSuccessor(voter))),
             [.. _calls.LiveServers.Where(server => _calls.HasSetting(server) == false).Select(static server => server.Name.ToString())],
             IsChanging: electorate?.HasQuorum(IsPresent) == true && !_keeper.IsInStep,
             FindProblem(electorate)
@@ -145,18 +179,46 @@ internal sealed class MajorityRule
             );
         }
 
-        var told = gone.Length == 0 ? known : await _calls.SurveyAsync(new VoterStateRequest(Inquiry.Alert, gone)).ConfigureAwait(false);
+        // A dead server that is no longer a voter still keeps fenced servers from founding, and entries in doubt.
+        var dead = _context.Routing.Members.Servers.Where(server => server.Name == name && server.State == MemberState.Dead);
+        var listed = _context.Gone.Listing.FindRivals().Select(static rival => rival.Address).Where(address => $"{address}" == $"{name}");
+        PeerAddress[] addresses =
+        [
+            .. named
+                .Where(voter => gone.Contains(voter.Id))
+                .Select(static voter => voter.Address)
+                .Union(dead.Select(static server => server.Address))
+                .Union(listed)
+                .Where(address => !survey.HasAnswered(address)),
+        ];
+        var isNews = gone.Length + addresses.Length > 0;
+        NoteForgotten(addresses);
+        var alert = new VoterStateRequest(Inquiry.Alert, gone) { Forgotten = addresses };
+        var told = isNews ? await _calls.SurveyAsync(alert).ConfigureAwait(false) : known;
         if (!told.IsComplete || !_calls.LiveServers.Any())
         {
             throw new DistCacheUnavailableException($"{name} may not be forgotten yet, because not all servers have answered. Try again.");
         }
 
-        if (gone.Length > 0)
+        if (isNews)
         {
             Log.VoterForgotten(_context.Logger, name.ToString());
         }
 
-        return gone.Length > 0;
+        return isNews;
+    }
+
+    private void NoteForgotten(IReadOnlyList<PeerAddress> addresses)
+    {
+        var absent = _context.Routing.Absent;
+        foreach (var address in addresses)
+        {
+            _context.Gone.Listing.MarkEnded(address);
+            foreach (var member in absent.FindUndecided().Where(member => member.Address == address))
+            {
+                absent.MarkGone(member);
+            }
+        }
     }
 
     private string? FindProblem(Electorate? electorate)
@@ -164,16 +226,16 @@ internal sealed class MajorityRule
         if (electorate?.HasQuorum(IsPresent) == false)
         {
             var state = Voter.State;
-            var missing = NamesOf(
-                electorate.Voters.Concat(state.Proposal).Where(voter => !IsPresent(voter) && !state.Gone.Contains(voter.Id))
-            );
+            Voter[] missing =
+            [
+                .. electorate.Voters.Concat(state.Proposal).Where(voter => !IsPresent(voter) && !state.Gone.Contains(voter.Id)),
+            ];
             return $"Renewing locks are refused: this node sees no majority of the {electorate.Voters.Count} voters "
-                + "(Replication.MajorityLocks)."
+                + "(Replication.MajorityLocks). "
                 + (
                     missing.Length == 0
-                        ? " The missing voters are gone, so the servers choose new ones."
-                        : $" Missing: {string.Join(", ", missing)}. Bring each back, or make sure that its process has ended and run "
-                            + $"\"distcache forget {missing[0]}\" (DistCacheCluster.ForgetAsync)."
+                        ? "The missing voters are gone, so the servers choose new ones."
+                        : ExplainMissing(electorate, missing)
                 );
         }
 
@@ -181,6 +243,21 @@ internal sealed class MajorityRule
                 ? $"Renewing locks are refused: the servers have no voters yet (Replication.MajorityLocks). {obstacle}"
             : Voter.Read().HoldOffMilliseconds > 0 ? HoldOffProblem
             : null;
+    }
+
+    private string ExplainMissing(Electorate electorate, Voter[] missing)
+    {
+        var names = missing.Select(voter =>
+            HasSuccessor(voter) ? $"an earlier process of {voter.Name} at {voter.Address}" : $"{voter.Name}"
+        );
+        var outlook =
+            missing.All(voter => _context.Gone.IsOnThisMachine(voter.Address))
+                ? "If their processes have ended, locks resume by themselves within a minute. "
+            : electorate.IsFenced && _context.Gone.Source is { } source
+                ? $"Locks resume by themselves about 2 minutes after the seeds from {source} have dropped all instances that do not answer. "
+            : "";
+        return $"Missing: {string.Join(", ", names.Distinct())}. {outlook}{(outlook.Length > 0 ? "Otherwise bring" : "Bring")} each back, "
+            + $"or make sure that its process has ended and run \"distcache forget {missing[0].Name}\" (DistCacheCluster.ForgetAsync).";
     }
 
     private void LogChanges()
@@ -210,6 +287,9 @@ internal sealed class MajorityRule
     private bool IsPresent(Voter voter) =>
         voter.Id == Voter.State.Self.Id
         || (_context.Routing.Members.Find(voter.Name) is { IsLive: true } member && member.Record.Identity == voter.Identity);
+
+    /// <summary>A later process with the voter's name is a live member, like a restarted pod of a StatefulSet.</summary>
+    private bool HasSuccessor(Voter voter) => _context.Routing.Members.Find(voter.Name) is { IsLive: true };
 
     private static string[] NamesOf(IEnumerable<Voter> voters) => [.. voters.Select(static voter => voter.Name.ToString()).Distinct()];
 }

@@ -81,6 +81,9 @@ internal sealed class MajorityVotes(NodeContext context, LocalVoter localVoter, 
         }
     }
 
+    /// <summary>Finds out whether the voters confirm locks now, with a claim that conflicts with no other.</summary>
+    public Task<Confirmation> ProbeAsync() => ConfirmAsync(LockClaim.ForProbe(needsMajority: true), TimeSpan.Zero, isRenewal: false);
+
     /// <summary>Tells all servers to forget the holder, since any of them may be about to get a copy of its record.</summary>
     /// <returns>Whether a quorum has answered.</returns>
     public async Task<bool> TryWithdrawAsync(LockClaim claim)

@@ -1,5 +1,6 @@
 using DistCache.Membership;
 using DistCache.Protocol;
+using DistCache.Routing;
 
 namespace DistCache.Locks;
 
@@ -35,6 +36,21 @@ internal sealed class Survey(Dictionary<PeerAddress, PeerReply> replies, Members
     public bool HasAnswered(PeerAddress address) =>
         replies.GetValueOrDefault(address) is VoterState or PeerFault { Kind: FaultKind.Unsupported or FaultKind.Self };
 
+    /// <summary>Whether a connection to the address was refused, by the machine or by a firewall.</summary>
+    public bool IsRefusing(PeerAddress address) => ReplyOf(address) is PeerFault { Kind: FaultKind.NotListening };
+
+    public bool HasAnswerFromHostOf(PeerAddress address) => replies.Keys.Any(other => other.Host == address.Host && HasAnswered(other));
+
+    /// <summary>An address that was not asked counts as silent.</summary>
+    public PeerReply ReplyOf(PeerAddress address) => replies.GetValueOrDefault(address) ?? PeerFault.TimedOut;
+
+    /// <summary>
+    /// The rivals that may be running on another side. A refusal from an address at which this node never knew a server is taken for an
+    /// unused seed.
+    /// </summary>
+    public IEnumerable<Rival> FindUnaccounted(IEnumerable<Rival> rivals) =>
+        rivals.Where(rival => !HasAnswered(rival.Address) && (rival.HadServer || !IsRefusing(rival.Address)));
+
     public VoterState? StateOf(Voter voter) => _byId.GetValueOrDefault(voter.Id);
 
     public IEnumerable<VoterState> StatesIn(Electorate electorate) =>
@@ -58,9 +74,15 @@ internal sealed class Survey(Dictionary<PeerAddress, PeerReply> replies, Members
             VoterState state when state.Self.Name == voter.Name => state.Self.Id != voter.Id,
             _ when member?.Address != voter.Address => false,
             PeerFault { Kind: FaultKind.Unsupported } => member.Record.Identity != voter.Identity,
-            _ => member.State == MemberState.Left && member.Record.Identity.Incarnation >= voter.Identity.Incarnation,
+            _ => HasLeft(voter, view),
         };
     }
+
+    /// <summary>Whether the voter, or a successor with its name and address, has left gracefully.</summary>
+    public static bool HasLeft(Voter voter, MembershipView view) =>
+        view.Find(voter.Name) is { State: MemberState.Left } member
+        && member.Address == voter.Address
+        && member.Record.Identity.Incarnation >= voter.Identity.Incarnation;
 
     /// <summary>Whether the electorate will never have a quorum again, and no silent server can have a successor of it.</summary>
     public bool IsBeyondRepair(Electorate electorate, IReadOnlyList<ulong> gone) =>

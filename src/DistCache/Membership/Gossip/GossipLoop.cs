@@ -69,7 +69,15 @@ internal sealed class GossipLoop : IMembership
         remove => _views.Changed -= value;
     }
 
+    public event Action<SeedAnswer>? SeedsAnswered
+    {
+        add => _seedConnector.Answered += value;
+        remove => _seedConnector.Answered -= value;
+    }
+
     public MembershipView View => _views.Current;
+
+    public string? SeedSource => _seedConnector.SourceName;
 
     /// <summary>This node's name and current incarnation, which may be higher than at its start.</summary>
     public NodeIdentity Self => View.Self.Record.Identity;
@@ -140,6 +148,14 @@ internal sealed class GossipLoop : IMembership
 
     /// <summary>Tells every member directly that this node has left. After that the node takes no part in the protocol.</summary>
     public Task LeftAsync(CancellationToken cancellationToken) => AnnounceAsync(MemberState.Left, cancellationToken);
+
+    public void ReadSeedsSoon()
+    {
+        if (_seedConnector.MayReadEarly)
+        {
+            _ = LogFailureAsync(DialSeedsAsync(_stopping.Token));
+        }
+    }
 
     /// <summary>Takes a new incarnation, which tells the others that this node has cleared its data.</summary>
     public void ResetAndRejoin() => Step(now => _swim.ResetAndRejoin(now));

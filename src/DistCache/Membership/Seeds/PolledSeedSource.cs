@@ -38,7 +38,8 @@ internal sealed class PolledSeedSource(
     private volatile ISeedSource _last = StaticSeedSource.None;
     private bool _isFailing;
 
-    public string Name => name;
+    /// <summary>The name <c>localhost</c> says no more about the instances than a fixed address does.</summary>
+    public string? Name => name.StartsWith("localhost:", StringComparison.OrdinalIgnoreCase) ? null : name;
 
     public bool HasChanged => hasChanged?.Invoke() ?? false;
 

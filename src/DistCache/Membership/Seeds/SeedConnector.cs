@@ -18,6 +18,9 @@ internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogge
     /// <summary>Seeds that start a little later are normal. A seed that stays silent for this long may be behind a firewall.</summary>
     private static readonly TimeSpan LongSilence = TimeSpan.FromMinutes(1);
 
+    /// <summary>Limits the load on the source, which may be the application's database, while something waits for its answers.</summary>
+    private static readonly TimeSpan ShortestInterval = TimeSpan.FromSeconds(3);
+
     /// <summary>The last fault of each address that did not lead to another member.</summary>
     private readonly ConcurrentDictionary<PeerAddress, PeerFault> _faults = new();
 
@@ -25,7 +28,17 @@ internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogge
     private readonly ConcurrentDictionary<PeerAddressRange, Report> _reported = new();
 
     private volatile StrongBox<SeedList>? _resolved;
+    private long _askedAt = time.GetTimestamp();
     private int _dials;
+
+    /// <inheritdoc cref="IMembership.SeedsAnswered"/>
+    public event Action<SeedAnswer>? Answered;
+
+    /// <inheritdoc cref="ISeedSource.Name"/>
+    public string? SourceName => seeds.Name;
+
+    /// <summary>Whether an extra attempt is allowed now.</summary>
+    public bool MayReadEarly => time.GetElapsedTime(Volatile.Read(ref _askedAt)) >= ShortestInterval;
 
     /// <summary>True if the seeds may have changed since the last attempt.</summary>
     public bool HasChanged => seeds.HasChanged;
@@ -39,8 +52,15 @@ internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogge
     /// </summary>
     public async ValueTask<(IReadOnlyList<PeerAddress> Addresses, bool IsComplete)> ResolveAsync(CancellationToken cancellationToken)
     {
+        var askedAt = time.GetTimestamp();
+        Volatile.Write(ref _askedAt, askedAt);
         var list = await seeds.ResolveAsync(cancellationToken).ConfigureAwait(false);
         PeerAddress[] addresses = [.. list.Addresses];
+        if (list.Listed is [_, ..] listed)
+        {
+            Answered?.Invoke(new SeedAnswer(listed.SelectMany(static range => range.Addresses).ToHashSet(), list.IsComplete, askedAt));
+        }
+
         _resolved = new(list);
         if (list.IsComplete)
         {

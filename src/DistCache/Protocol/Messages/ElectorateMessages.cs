@@ -54,6 +54,9 @@ internal enum Inquiry : byte
 /// <param name="Gone">The ids of voters that will never vote again.</param>
 internal sealed record VoterStateRequest(Inquiry Inquiry, IReadOnlyList<ulong> Gone) : PeerRequest
 {
+    /// <summary>The addresses of servers that an operator has declared gone, whether they are voters or not.</summary>
+    public IReadOnlyList<PeerAddress> Forgotten { get; init; } = [];
+
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
@@ -97,7 +100,7 @@ internal sealed record VoterState(Voter Self) : PeerReply
     /// <summary>The ids of voters that will never vote again.</summary>
     public IReadOnlyList<ulong> Gone { get; init; } = [];
 
-    /// <summary>The server stops, and wants to be no voter.</summary>
+    /// <summary>The server wants to be no voter: it stops, or its source of seeds does not vouch for it.</summary>
     public bool IsLeaving { get; init; }
 
     /// <summary>For how long leases of an earlier lineage may still be running.</summary>
@@ -105,6 +108,9 @@ internal sealed record VoterState(Voter Self) : PeerReply
 
     /// <summary>As in <see cref="WitnessRecordsReply"/>; empty unless the request has asked for them.</summary>
     public ReadOnlyMemory<byte> Records { get; init; }
+
+    /// <summary>The server's lease has run out since it last joined an electorate, so another side may have begun a lineage.</summary>
+    public bool IsFenced { get; init; }
 
     public bool IsSealed => Promised != default;
 

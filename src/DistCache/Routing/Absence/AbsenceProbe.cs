@@ -7,7 +7,8 @@ namespace DistCache.Routing;
 
 /// <summary>
 /// Asks at the addresses of <see cref="AbsentMembers"/> whether their processes have ended. It asks only the members on which something
-/// depends: the former owners of slots in doubt, and, while this node has subscribers, all members that may be cut off.
+/// depends: the former owners of slots in doubt, and, while this node has subscribers, all members that may be cut off. It also asks the
+/// servers of this machine, whose refusal is a verdict, and enters the verdicts of <see cref="GoneMembers"/> into the table.
 /// </summary>
 internal sealed class AbsenceProbe(NodeContext context)
 {
@@ -21,6 +22,7 @@ internal sealed class AbsenceProbe(NodeContext context)
 
     private readonly AbsentMembers _absent = context.Routing.Absent;
     private readonly SilentOwners _silent = context.Routing.Silent;
+    private readonly GoneMembers _gone = context.Gone;
     private volatile bool _hasSubscribers;
 
     /// <summary>Something on this node subscribes, and must learn when a dead member can no longer publish.</summary>
@@ -37,9 +39,33 @@ internal sealed class AbsenceProbe(NodeContext context)
 
     private Task AskAllAsync()
     {
+        foreach (var member in _absent.FindUndecided())
+        {
+            Judge(member);
+        }
+
         var cutOff = HasSubscribers ? _absent.FindCutOff().Members : [];
-        var owners = _silent.Report();
-        return Task.WhenAll(_silent.FindAwaited().Union(cutOff).Select(member => AskAsync(member, owners)));
+        var local = _absent.FindUnexplained().Where(member => _gone.IsOnThisMachine(member.Address));
+        var (owners, awaited) = (_silent.Report(), _silent.FindAwaited());
+        if (awaited.Count > 0)
+        {
+            _gone.Hurry();
+        }
+
+        return Task.WhenAll(awaited.Union(cutOff).Union(local).Select(member => AskAsync(member, owners)));
+    }
+
+    /// <summary>Entries have no fence to wait for, so the source's word counts sooner here than for the voters.</summary>
+    private void Judge(AbsentMember member)
+    {
+        _absent.MarkListed(member, _gone.Listing.IsListed(member.Address));
+        var reason = _gone.FindEnd(member.Identity, member.Address)
+            ?? (_gone.IsOmitted(member.Address, SeedListing.LongestLag) ? $"the seeds from {_gone.Source} no longer list it" : null);
+        if (reason is not null)
+        {
+            _absent.MarkGone(member);
+            Log.MemberIsGone(context.Logger, member.Identity.Name.ToString(), reason);
+        }
     }
 
     /// <summary>
@@ -51,6 +77,7 @@ internal sealed class AbsenceProbe(NodeContext context)
         var owner = owners.FirstOrDefault(awaited => awaited.Identity == member.Identity);
         var asking = context.PeerClient.SendAsync(member.Address, new ExchangeRequest([]), AnswerTimeout, context.Tasks.Stopping);
         var reply = await asking.ConfigureAwait(false);
+        _gone.NoteReply(member.Identity, member.Address, reply);
         var isReplaced = reply is ExchangeReply { Members: [var answering, ..] } && answering.Identity != member.Identity;
         var hasEnded = isReplaced || Prober.IsRefusal(member.Identity, reply);
         if (owner is not null && reply is PeerFault { Kind: FaultKind.Failed })

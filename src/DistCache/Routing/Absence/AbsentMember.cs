@@ -20,6 +20,7 @@ internal enum AbsenceState
 internal sealed class AbsentMember(NodeIdentity identity, PeerAddress address)
 {
     private volatile AbsenceState _state;
+    private volatile bool _isGone;
 
     public NodeIdentity Identity => identity;
 
@@ -28,9 +29,19 @@ internal sealed class AbsentMember(NodeIdentity identity, PeerAddress address)
     /// <summary>What this node has learned during its present wait for the member's slots.</summary>
     public AbsenceState State
     {
-        get => _state;
+        get => _isGone ? AbsenceState.Ended : _state;
         set => _state = value;
     }
+
+    /// <summary>See <see cref="GoneMembers"/>. Unlike the <see cref="State"/>, this verdict also holds for later waits.</summary>
+    public bool IsGone
+    {
+        get => _isGone;
+        set => _isGone = value;
+    }
+
+    /// <summary>The seeds still name the member's address.</summary>
+    public bool IsListed { get; set; }
 
     /// <summary>The timestamp at which this node saw the member die; null while only other members report the death.</summary>
     public long? DiedAt { get; set; }

@@ -136,15 +136,42 @@ internal sealed class AbsentMembers(TimeProvider time)
     }
 
     /// <summary>
-    /// The servers that are dead in this node's view, and may be running behind a partition. A server leaves this list when it returns, when
-    /// another member has its address, 10 s after its address on this machine began to refuse connections, 60 s after the source of seeds
-    /// has dropped it, or when an operator forgets it. A server that the seeds do not name also leaves it after <see cref="Limit"/>.
+    /// The servers that are dead in this node's view and not gone, so that they may be running behind a partition. A server that the seeds
+    /// do not name counts only until the <see cref="Limit"/>.
     /// </summary>
     public IReadOnlyList<AbsentMember> FindUnexplained()
     {
         lock (_lock)
         {
-            return _rows.FindAll(row => !row.IsClient && MayBeCutOffLocked(row));
+            return _rows.FindAll(row => row is { IsClient: false, IsGone: false, DiedAt: not null } && (row.IsListed || IsRecent(row)));
+        }
+    }
+
+    /// <summary>The members on which there is no verdict yet.</summary>
+    public IReadOnlyList<AbsentMember> FindUndecided()
+    {
+        lock (_lock)
+        {
+            return _rows.FindAll(static row => !row.IsGone);
+        }
+    }
+
+    /// <summary>Records whether the seeds still name the member's address.</summary>
+    public void MarkListed(AbsentMember member, bool isListed)
+    {
+        lock (_lock)
+        {
+            member.IsListed = isListed;
+        }
+    }
+
+    /// <summary>Records that the member will not return, which ends every wait for it except the wait for its saved files.</summary>
+    public void MarkGone(AbsentMember member)
+    {
+        lock (_lock)
+        {
+            NoteEndLocked(member);
+            (member.HasStoppedPublishing, member.IsGone) = (true, true);
         }
     }
 
@@ -171,9 +198,8 @@ internal sealed class AbsentMembers(TimeProvider time)
         return row;
     }
 
-    private bool MayBeCutOffLocked(AbsentMember member)
-    {
-        var limit = member.WasLeaving ? LimitWhileLeaving : Limit;
-        return member is { HasStoppedPublishing: false, DiedAt: { } diedAt } && time.GetElapsedTime(diedAt) < limit;
-    }
+    private bool MayBeCutOffLocked(AbsentMember member) => !member.HasStoppedPublishing && IsRecent(member);
+
+    private bool IsRecent(AbsentMember member) =>
+        member.DiedAt is { } diedAt && time.GetElapsedTime(diedAt) < (member.WasLeaving ? LimitWhileLeaving : Limit);
 }

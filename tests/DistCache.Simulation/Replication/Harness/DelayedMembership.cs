@@ -18,6 +18,12 @@ internal sealed class DelayedMembership : IMembership
 
     public event Action<MembershipView>? ViewChanged;
 
+    public event Action<SeedAnswer>? SeedsAnswered
+    {
+        add => _process.Loop.SeedsAnswered += value;
+        remove => _process.Loop.SeedsAnswered -= value;
+    }
+
     /// <summary>How late a view arrives. Only ever raise it: a later view must not overtake an earlier one.</summary>
     public TimeSpan Delay { get; set; }
 
@@ -30,6 +36,10 @@ internal sealed class DelayedMembership : IMembership
     public IEnumerable<PeerAddress> RejectingSeeds => _process.Loop.RejectingSeeds;
 
     public SeedList? Seeds => _process.Loop.Seeds;
+
+    public string? SeedSource => _process.Loop.SeedSource;
+
+    public void ReadSeedsSoon() => _process.Loop.ReadSeedsSoon();
 
     public Task JoinAsync(CancellationToken cancellationToken) => _process.JoinAsync(cancellationToken);
 

@@ -1,4 +1,5 @@
 using DistCache.Protocol;
+using MessagePack;
 
 namespace DistCache.Transport;
 
@@ -38,8 +39,21 @@ internal static class ElectorateFormats
         MessageFormat.Request<VoterStateRequest>(
             MessageKind.VoterState,
             answeredBy: MessageKind.VoterStateReply,
-            write: (ref writer, request) => writer.Write((int)request.Inquiry).WriteIds(request.Gone),
-            read: (ref reader) => new(Inquiry: reader.ReadEnum(last: Inquiry.Alert), Gone: reader.ReadIds())
+            write: (ref writer, request) =>
+            {
+                writer.Write((int)request.Inquiry).WriteIds(request.Gone);
+                if (request.Forgotten.Count > 0)
+                {
+                    writer.List(request.Forgotten, static (ref writer, address) => writer.Write(address));
+                }
+            },
+            read: (ref reader) =>
+                new(Inquiry: reader.ReadEnum(last: Inquiry.Alert), Gone: reader.ReadIds())
+                {
+                    Forgotten = reader.HasOptional(MessagePackType.Array)
+                        ? reader.ReadList(static (ref reader) => reader.ReadAddress(), TransportLimits.MemberRecords)
+                        : [],
+                }
         ),
         MessageFormat.Reply<VoterState>(
             MessageKind.VoterStateReply,
@@ -53,7 +67,8 @@ internal static class ElectorateFormats
                     .WriteIds(state.Gone)
                     .Write(state.IsLeaving)
                     .Write(state.HoldOffMilliseconds)
-                    .Value(state.Records),
+                    .Value(state.Records)
+                    .Flag(state.IsFenced),
             read: (ref reader) =>
                 new(Self: reader.ReadVoter())
                 {
@@ -65,6 +80,7 @@ internal static class ElectorateFormats
                     IsLeaving = reader.ReadBoolean(),
                     HoldOffMilliseconds = reader.ReadInt32(),
                     Records = reader.ReadValue().ToArray(),
+                    IsFenced = reader.ReadFlag(),
                 }
         ),
         MessageFormat.Request<ProposeRequest>(
@@ -116,12 +132,18 @@ internal static class ElectorateFormats
 
     private static IReadOnlyList<Voter> ReadVoters(this ref BodyReader reader) => reader.ReadList(ReadVoter, TransportLimits.MemberRecords);
 
-    /// <summary>[id, identity, address]</summary>
-    private static ref BodyWriter WriteVoter(this ref BodyWriter writer, Voter voter) =>
-        ref writer.Array(3).Write(voter.Id).Write(voter.Identity).Write(voter.Address);
+    /// <summary>[id, identity, address], optionally followed by: fences</summary>
+    private static ref BodyWriter WriteVoter(this ref BodyWriter writer, Voter voter)
+    {
+        writer.Array(voter.Fences ? 4 : 3).Write(voter.Id).Write(voter.Identity).Write(voter.Address).Flag(voter.Fences);
+        return ref writer;
+    }
 
     private static Voter ReadVoter(this ref BodyReader reader) =>
-        reader.ReadArray(static (ref fields) => new Voter(fields.ReadUInt64(), fields.ReadIdentity(), fields.ReadAddress()));
+        reader.ReadArray(
+            static (ref fields) =>
+                new Voter(fields.ReadUInt64(), fields.ReadIdentity(), fields.ReadAddress()) { Fences = fields.ReadFlag() }
+        );
 
     /// <summary>[round, proposer]</summary>
     private static ref BodyWriter WriteBallot(this ref BodyWriter writer, Ballot ballot) =>

@@ -1,0 +1,102 @@
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Locks;
+
+/// <summary>
+/// Stops this server's votes before the other side of a partition can take the server for gone. The server votes under a lease, which
+/// <see cref="LocalVoter"/> checks. Either of these renews the lease:
+/// <list type="bullet">
+/// <item>The source of seeds lists this server. Then the other side sees it listed too, and waits for it.</item>
+/// <item>All rivals answer. Then there is no other side, so an outage of the source alone stops nothing.</item>
+/// </list>
+/// A source that names only some of the instances cannot decide which are gone. A server that notices this takes back its promise, which
+/// turns the fence and the source's verdict off for the next electorate. docs/decisions/0045 has the argument.
+/// </summary>
+internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCalls calls)
+{
+    public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    /// <summary>For how long one answer of the source, or of all rivals, lets a server vote.</summary>
+    public static readonly TimeSpan Lease = TimeSpan.FromSeconds(30);
+
+    /// <summary>The age of an answer that the argument allows for, such as the time to live of a DNS record in Kubernetes.</summary>
+    public static readonly TimeSpan Staleness = TimeSpan.FromSeconds(30);
+
+    /// <summary>A new server's lease lasts until a stale source has had time to list the server.</summary>
+    public static readonly TimeSpan FirstLease = Staleness + TimeSpan.FromSeconds(15);
+
+    /// <summary>The seeds are read at least every 15 s, so an answer that lists this server normally comes before this.</summary>
+    private static readonly TimeSpan RenewalMargin = TimeSpan.FromSeconds(14);
+
+    private readonly GoneMembers _gone = context.Gone;
+    private long? _listedAt;
+    private bool _wasFenced;
+
+    /// <summary>One round. Rounds must not overlap.</summary>
+    public async Task RenewAsync()
+    {
+        var listing = _gone.Listing;
+        TakeListing();
+        Report();
+        if (!listing.HasAnswered)
+        {
+            // This server does not know who its rivals are.
+            return;
+        }
+
+        if (listing.ListsAllServers)
+        {
+            localVoter.Promise(fences: true);
+        }
+        else if (localVoter.State.Electorate is { IsFenced: false })
+        {
+            localVoter.Promise(fences: false);
+        }
+
+        var isPartial = listing.OverlooksServer;
+        if (!localVoter.State.Self.Fences || (!isPartial && localVoter.LeaseLeft > RenewalMargin))
+        {
+            return;
+        }
+
+        _gone.Hurry();
+        var askedAt = Moment.Now(context.Time);
+        var rivals = listing.FindRivals();
+        var survey = await calls.SurveyAsync(VoterCalls.Read, rivals.Select(static rival => rival.Address)).ConfigureAwait(false);
+        if (survey.FindUnaccounted(rivals).Any())
+        {
+            return;
+        }
+
+        localVoter.RenewLease(askedAt, Lease);
+        if (isPartial)
+        {
+            // Only now is there no other side that could still rely on the promise.
+            localVoter.Promise(fences: false);
+        }
+    }
+
+    /// <summary>Renews the lease by the latest answer that has listed this server.</summary>
+    private void TakeListing()
+    {
+        // An answer counts once: after the machine was suspended, the monotonic clock would make an old answer look new.
+        if (_gone.Listing.SelfListedAt is { } askedAt && askedAt != _listedAt)
+        {
+            _listedAt = askedAt;
+            localVoter.RenewLease(new Moment(askedAt, context.Time.GetUtcNow() - context.Time.GetElapsedTime(askedAt)), Lease);
+        }
+    }
+
+    private void Report()
+    {
+        var isFenced = localVoter.Read().IsFenced;
+        if (isFenced && !_wasFenced)
+        {
+            Log.ServerFenced(context.Logger, _gone.Source!, Lease.TotalSeconds);
+        }
+
+        _wasFenced = isFenced;
+    }
+}

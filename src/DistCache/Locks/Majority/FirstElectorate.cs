@@ -1,0 +1,84 @@
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Locks;
+
+/// <summary>
+/// Lets the renewing locks of a node that has just started wait for its first electorate, as a read waits for the join. Otherwise an
+/// application that takes a lock at its start would end, and its next start would be refused for the same reason.
+/// </summary>
+internal sealed class FirstElectorate(NodeContext context, MajorityVotes votes, Founding founding)
+{
+    /// <summary>The time after the join until which calls wait. A server that is its only seed founds well before it.</summary>
+    public static readonly TimeSpan Limit = Founding.Patience + TimeSpan.FromSeconds(10);
+
+    /// <summary>
+    /// The limit while the refusal has a foreseeable end. A table of instances keeps the row of a crashed predecessor for over a minute,
+    /// and a hold-off may follow.
+    /// </summary>
+    public static readonly TimeSpan ExtendedLimit = TimeSpan.FromSeconds(150);
+
+    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(200);
+
+    private readonly Lock _lock = new();
+    private long? _joinedAt;
+    private Task? _wait;
+
+    public void Join()
+    {
+        lock (_lock)
+        {
+            _joinedAt = context.Time.GetTimestamp();
+        }
+    }
+
+    /// <summary>Completes when the electorate confirms locks, or when there is no point in waiting for that. All calls share one wait.</summary>
+    public Task WaitAsync(CancellationToken cancellationToken)
+    {
+        TaskCompletionSource done;
+        long joinedAt;
+        lock (_lock)
+        {
+            if (_wait is not null || _joinedAt is null)
+            {
+                return ForCaller(_wait ?? Task.CompletedTask);
+            }
+
+            (done, joinedAt) = (new TaskCompletionSource(), _joinedAt.Value);
+            _wait = done.Task;
+        }
+
+        context.Tasks.Run(nameof(FirstElectorate), () => PollAsync(joinedAt, done));
+        if (context.Tasks.Stopping.IsCancellationRequested)
+        {
+            done.TrySetResult();
+        }
+
+        return ForCaller(done.Task);
+
+        Task ForCaller(Task wait) => wait.IsCompleted ? wait : context.Time.Rejoin(wait.ForOneWaiter().WaitAsync(cancellationToken));
+    }
+
+    private async Task PollAsync(long joinedAt, TaskCompletionSource done)
+    {
+        try
+        {
+            while (context.Time.GetElapsedTime(joinedAt) < ExtendedLimit && IsWorthWaiting(await votes.ProbeAsync().ConfigureAwait(false)))
+            {
+                await context.Time.DelayAsync(Poll, context.Tasks.Stopping).ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            done.TrySetResult();
+        }
+
+        bool IsWorthWaiting(Confirmation result) =>
+            result == Confirmation.TooEarly
+            || (
+                result == Confirmation.NoMajority
+                && votes.Electorate is null
+                && (founding.WaitsForListedSeeds || context.Time.GetElapsedTime(joinedAt) < Limit)
+            );
+    }
+}

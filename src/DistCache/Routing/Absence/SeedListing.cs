@@ -1,0 +1,297 @@
+using DistCache.Membership;
+using DistCache.Protocol;
+
+namespace DistCache.Routing;
+
+/// <summary>An address at which a server may run, and may take this node for gone if it does not reach this node.</summary>
+/// <param name="Address">The address.</param>
+/// <param name="IsListed">The latest answers of the seeds have the address.</param>
+/// <param name="HadServer">This node has known a server there, which has not left gracefully.</param>
+internal readonly record struct Rival(PeerAddress Address, bool IsListed, bool HadServer);
+
+/// <summary>
+/// What the seeds have said over time about each address that they have listed, or that a member has had. A dynamic source, such as the DNS
+/// name of a headless service, is the platform's own list of instances. It is the one witness from outside that can tell a member that was
+/// replaced from a member that is cut off. docs/decisions/0045 has the argument for the times.
+/// </summary>
+internal sealed class SeedListing(TimeProvider time)
+{
+    /// <summary>The source has dropped an address when it has omitted the address for this long.</summary>
+    public static readonly TimeSpan DropTime = TimeSpan.FromSeconds(90);
+
+    /// <summary>A source that is meant to list all instances has listed a new instance by this time, even if its answers are cached.</summary>
+    public static readonly TimeSpan LongestLag = TimeSpan.FromSeconds(60);
+
+    /// <summary>The seeds are read every 5 to 15 s. In a longer gap between answers, the source may have listed anybody.</summary>
+    private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(25);
+
+    private static readonly TimeSpan Retention = TimeSpan.FromMilliseconds(SwimTiming.DeadRetention);
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<PeerAddress, Row> _rows = [];
+    private PeerAddress _self;
+
+    /// <summary>The present series of whole answers without a gap: when its first came, and when its last was asked for.</summary>
+    private (long Since, long Until)? _series;
+
+    private long? _selfListedSince;
+    private long? _selfListedAt;
+    private volatile bool _hasAnswered;
+
+    /// <summary>Whether the source has ever listed anybody.</summary>
+    public bool HasAnswered => _hasAnswered;
+
+    /// <summary>The timestamp at which this node asked for the latest answer that has listed it; null if none has.</summary>
+    public long? SelfListedAt
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _selfListedAt;
+            }
+        }
+    }
+
+    /// <summary>For how long every answer has listed this node.</summary>
+    public TimeSpan SelfListedFor
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _selfListedSince is { } since ? SeriesSinceLocked(since) : TimeSpan.Zero;
+            }
+        }
+    }
+
+    /// <summary>Whether the latest answers have all live servers.</summary>
+    public bool ListsAllServers
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _rows.Values.All(static row => row.IsListed || !row.IsLiveServer);
+            }
+        }
+    }
+
+    /// <summary>Whether the source omits a live server that it has had time to list. It then names only some of the instances.</summary>
+    public bool OverlooksServer
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _rows.Values.Any(row =>
+                    row is { IsLiveServer: true, IsListed: false } && SeriesSinceLocked(row.LiveSince) >= LongestLag
+                );
+            }
+        }
+    }
+
+    /// <summary>Must be called with each view.</summary>
+    public void Follow(MembershipView view)
+    {
+        var now = time.GetTimestamp();
+        lock (_lock)
+        {
+            _self = view.Self.Address;
+            var live = view.Members.Where(static member => member.IsLive).ToLookup(static member => member.Address);
+            foreach (var (_, row) in _rows.Where(pair => pair.Value.IsLive && !live.Contains(pair.Key)))
+            {
+                row.Touch(now);
+                row.IsLive = false;
+            }
+
+            foreach (var members in live)
+            {
+                var row = TouchLocked(members.Key, now);
+                row.LiveSince = row.IsLive ? row.LiveSince : now;
+                (row.IsLive, row.HasEnded, row.LeftAt) = (true, false, null);
+                row.IsClient = members.All(static member => member.IsClient);
+                row.Member = members.Last().Record.Identity;
+            }
+
+            foreach (var member in view.Members.Where(static member => member.State == MemberState.Left))
+            {
+                if (_rows.GetValueOrDefault(member.Address) is { IsLive: false } row && row.Member == member.Record.Identity)
+                {
+                    (row.Member, row.LeftAt) = (null, now);
+                }
+            }
+
+            RemoveOldRowsLocked();
+        }
+    }
+
+    public void Add(SeedAnswer answer)
+    {
+        var now = time.GetTimestamp();
+        lock (_lock)
+        {
+            _hasAnswered = true;
+            foreach (var address in answer.Addresses)
+            {
+                // An address that is listed anew belongs to another instance.
+                var row = TouchLocked(address, now);
+                if (row is { IsListed: false, WasListed: true, IsLive: false })
+                {
+                    (row.HasEnded, row.IsClient, row.LeftAt) = (false, false, null);
+                }
+
+                (row.IsListed, row.WasListed) = (true, true);
+            }
+
+            var listsSelf = answer.Addresses.Contains(_self);
+            _selfListedSince = listsSelf ? _selfListedSince ?? now : null;
+            _selfListedAt = listsSelf ? Math.Max(answer.AskedAt, _selfListedAt ?? long.MinValue) : _selfListedAt;
+
+            // Attempts may overlap. An answer that was overtaken omits nobody.
+            if (answer.IsWhole && answer.AskedAt >= (_series?.Until ?? long.MinValue))
+            {
+                var continues = _series is { } series && time.GetElapsedTime(series.Until) <= LongestGap;
+                _series = (continues ? _series!.Value.Since : now, answer.AskedAt);
+                NoteOmissionsLocked(answer, now);
+            }
+
+            RemoveOldRowsLocked();
+        }
+    }
+
+    /// <summary>A process at this address has shown that it runs, although the membership may have it as dead.</summary>
+    public void Touch(PeerAddress address)
+    {
+        lock (_lock)
+        {
+            TouchLocked(address, time.GetTimestamp());
+        }
+    }
+
+    /// <summary>The process at this address is known to have ended. The address is no rival until a member has it again.</summary>
+    public void MarkEnded(PeerAddress address)
+    {
+        lock (_lock)
+        {
+            if (_rows.GetValueOrDefault(address) is { IsLive: false } row)
+            {
+                row.HasEnded = true;
+            }
+        }
+    }
+
+    public bool IsListed(PeerAddress address)
+    {
+        lock (_lock)
+        {
+            return _rows.GetValueOrDefault(address) is { IsListed: true };
+        }
+    }
+
+    /// <summary>
+    /// For how long neither an answer nor a live member has had the address. Zero for a member that the source has overlooked all its life,
+    /// because then the source names only some instances.
+    /// </summary>
+    public TimeSpan OmittedFor(PeerAddress address)
+    {
+        lock (_lock)
+        {
+            return _rows.GetValueOrDefault(address) switch
+            {
+                null => SeriesSinceLocked(long.MinValue),
+                { WasListed: false, Member: not null } row when time.GetElapsedTime(row.LiveSince, row.TouchedAt) >= LongestLag =>
+                    TimeSpan.Zero,
+                var row => OmittedForLocked(row),
+            };
+        }
+    }
+
+    /// <summary>The addresses that the source has not dropped, apart from those at which no other server can run.</summary>
+    public IReadOnlyList<Rival> FindRivals()
+    {
+        lock (_lock)
+        {
+            return
+            [
+                .. from pair in _rows
+                let row = pair.Value
+                where pair.Key != _self && !row.IsDropped && !row.IsClient && !row.HasEnded && !HasJustLeft(row)
+                where row.Member is not null || IsIPv6(pair.Key) == IsIPv6(_self)
+                select new Rival(pair.Key, row.IsListed, HadServer: row.Member is not null),
+            ];
+        }
+    }
+
+    private Row TouchLocked(PeerAddress address, long now)
+    {
+        var row = _rows.GetValueOrDefault(address) ?? (_rows[address] = new Row());
+        row.Touch(now);
+        return row;
+    }
+
+    private void NoteOmissionsLocked(SeedAnswer answer, long now)
+    {
+        foreach (var (_, row) in _rows.Where(pair => !answer.Addresses.Contains(pair.Key)))
+        {
+            if (row.IsListed)
+            {
+                row.Touch(now);
+                row.IsListed = false;
+            }
+
+            row.IsDropped |= OmittedForLocked(row) >= DropTime;
+        }
+    }
+
+    private void RemoveOldRowsLocked()
+    {
+        foreach (var (address, _) in _rows.Where(pair => !pair.Value.IsLive && time.GetElapsedTime(pair.Value.TouchedAt) > Retention))
+        {
+            _rows.Remove(address);
+        }
+    }
+
+    private TimeSpan OmittedForLocked(Row row) => row.IsLive || row.IsListed ? TimeSpan.Zero : SeriesSinceLocked(row.TouchedAt);
+
+    private TimeSpan SeriesSinceLocked(long start) =>
+        _series is var (since, until) && Math.Max(since, start) is var from && from < until
+            ? time.GetElapsedTime(from, until)
+            : TimeSpan.Zero;
+
+    /// <summary>An address that the source still lists long after a graceful stop may have a new process.</summary>
+    private bool HasJustLeft(Row row) => row.LeftAt is { } leftAt && time.GetElapsedTime(leftAt, row.TouchedAt) < LongestLag;
+
+    /// <summary>A name may resolve to both kinds of address for each instance. The instances use the same kind as this node.</summary>
+    private static bool IsIPv6(PeerAddress address) => address.Host?.Contains(':', StringComparison.Ordinal) == true;
+
+    private sealed class Row
+    {
+        /// <summary>The moment at which a member last began to have the address.</summary>
+        public long LiveSince { get; set; }
+
+        /// <summary>The last moment at which the address may have been listed or in use.</summary>
+        public long TouchedAt { get; private set; }
+
+        /// <summary>The last member at the address, unless it has left gracefully.</summary>
+        public NodeIdentity? Member { get; set; }
+
+        public long? LeftAt { get; set; }
+
+        public bool IsLive { get; set; }
+
+        public bool IsClient { get; set; }
+
+        public bool IsLiveServer => IsLive && !IsClient;
+
+        public bool IsListed { get; set; }
+
+        public bool WasListed { get; set; }
+
+        public bool IsDropped { get; set; }
+
+        public bool HasEnded { get; set; }
+
+        public void Touch(long now) => (TouchedAt, IsDropped) = (now, false);
+    }
+}
