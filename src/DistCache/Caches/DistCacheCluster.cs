@@ -76,11 +76,12 @@ public sealed class DistCacheCluster
     /// <summary>
     /// Tells the servers that the process of a dead server has ended for good. With <see cref="ReplicationOptions.MajorityLocks"/>,
     /// renewing locks that have lost their majority resume 30 seconds after each missing server is forgotten or has restarted.
+    /// The cluster usually finds that out by itself: see <see cref="ClusterOptions.DetectGoneMembers"/>.
     /// </summary>
     /// <remarks>Make sure that the process has ended. If it is only cut off, a lock can get two holders. Works on any member.</remarks>
     /// <param name="nodeName">The server's <see cref="ClusterMember.NodeName"/>, as the health check names it.</param>
     /// <param name="cancellationToken">Cancels the wait. The server may be forgotten all the same.</param>
-    /// <returns>False if no voter has this name, so that there was nothing to do.</returns>
+    /// <returns>False if no voter and no dead server has this name, so that there was nothing to do.</returns>
     /// <exception cref="ArgumentException">The name is empty, is too long or has control characters.</exception>
     /// <exception cref="InvalidOperationException">The server answers, or has not been declared dead yet.</exception>
     /// <exception cref="DistCacheUnavailableException">A live server did not answer, or this client reaches no server.</exception>

@@ -48,6 +48,9 @@ internal sealed class Cluster : IAsyncDisposable
     /// <summary>A command that becomes each node's process, such as <c>env</c> with variables.</summary>
     public string[] Launcher { get; set; } = [];
 
+    /// <summary>The seed of the nodes that start from now on; null for the fixed list of all addresses.</summary>
+    public string? SeedSource { get; set; }
+
     public int Count => _nodes.Length;
 
     /// <summary>The indexes of the nodes that are started and were neither killed nor stopped.</summary>
@@ -104,7 +107,7 @@ internal sealed class Cluster : IAsyncDisposable
             "--DistCache:Cluster:Profile=Fast",
             $"--DistCache:Cluster:NodeName={NameOf(index)}",
             $"--DistCache:Cluster:Listen={_addresses[index]}",
-            .. _addresses.Select((address, seed) => $"--DistCache:Cluster:Seeds:{seed}={address}"),
+            .. (SeedSource is null ? _addresses : [SeedSource]).Select((address, seed) => $"--DistCache:Cluster:Seeds:{seed}={address}"),
             .. _settings.Select(setting => setting.Replace(Self, NameOf(index), StringComparison.Ordinal)),
         ];
 

@@ -188,6 +188,40 @@ internal sealed class MajorityFaultScenarios : MajorityScenario
     }
 
     [Test]
+    public void FirstCall_OnAServerThatIsItsOnlySeed_WaitsForTheVotersAndGetsTheLock()
+    {
+        Create(servers: 1);
+        Nodes[0].Start();
+
+        var call = CacheCluster.CacheOf(Nodes[0]).Caches.Items.TryAcquireLockAsync("migrations").AsTask();
+        Simulation.Run(25 * Second);
+
+        Assert.That(Await(call), Is.Not.Null);
+    }
+
+    [Test]
+    public void FreeLock_WithoutAQuorum_IsNeverReportedAsHeld([Values(0, 300, 1_050, 2_500)] int waitMilliseconds)
+    {
+        Form(servers: 3);
+        Assert.That(TryLock(Nodes[2]));
+        Cluster.Members.Isolate(Nodes[2]);
+        Simulation.Run(20 * Second);
+
+        // The first call has the lock's entry while it asks the voters, and the second call meets that entry.
+        var (items, options) = (
+            CacheCluster.CacheOf(Nodes[2]).Caches.Items,
+            new CacheLockOptions { WaitAtMost = waitMilliseconds * Second / 1_000 }
+        );
+        Task<CacheLock?>[] calls =
+        [
+            items.TryAcquireLockAsync("free", options).AsTask(),
+            items.TryAcquireLockAsync("free", options).AsTask(),
+        ];
+
+        Array.ForEach(calls, call => Assert.That(() => Await(call), Throws.TypeOf<DistCacheUnavailableException>()));
+    }
+
+    [Test]
     public void Server_WithoutSeeds_GetsALockAtOnce()
     {
         Create(servers: 1);

@@ -64,6 +64,9 @@ internal sealed class Cluster : IDisposable
     /// <summary>The addresses in every node's seed list.</summary>
     public IList<PeerAddress> Seeds => _seeds;
 
+    /// <summary>Gives each new process a dynamic source in place of the fixed list of <see cref="Seeds"/>.</summary>
+    public Func<SimulatedNode, ISeedSource>? SourceOf { get; set; }
+
     public SimulatedNode Add(string? name = null)
     {
         var number = Nodes.Count;
@@ -84,7 +87,7 @@ internal sealed class Cluster : IDisposable
                     IsClient = self.IsClient,
                     Rules = self.Rules,
                 },
-                new StaticSeedSource(_seeds.Select(static seed => (PeerAddressRange)seed))
+                SourceOf?.Invoke(self) ?? new StaticSeedSource(_seeds.Select(static seed => (PeerAddressRange)seed))
             ))
         );
         Simulation.Add(node);

@@ -32,6 +32,28 @@ public sealed class SeedSourceTests
     }
 
     [Test]
+    public async Task Function_ThatFailsBesideAFixedSeed_KeepsItsLastSeedsButListsNobody()
+    {
+        string[]? answer = ["10.0.0.2:7600"];
+        var function = PolledSeedSource.OfFunction(_ => answer is null ? throw new IOException("It is down.") : new(answer), _log);
+        var seeds = new CombinedSeedSource([CombinedSeedSource.Parse(["10.0.0.1:7600"], _log), function]);
+        Assert.That((await seeds.ResolveAsync(default)).Listed, Has.Count.EqualTo(2));
+
+        answer = null;
+        var list = await seeds.ResolveAsync(default);
+
+        Assert.That(list.Ranges, Has.Count.EqualTo(2));
+        Assert.That(list.Listed, Is.Null);
+    }
+
+    [TestCase("10.0.0.1:7600", null)]
+    [TestCase("localhost:7600-7609", null)]
+    [TestCase("cache.svc:7600", "cache.svc:7600")]
+    [TestCase("https://config.internal/seeds?token=secret", "https://config.internal/seeds")]
+    public void Name_OfASeed_SaysWhetherItsAddressesCanChange(string seed, string? name) =>
+        Assert.That(CombinedSeedSource.Parse([seed], _log).Name, Is.EqualTo(name));
+
+    [Test]
     public async Task Dns_NameComesAndGoes_LoggedOncePerChange()
     {
         var isKnown = false;

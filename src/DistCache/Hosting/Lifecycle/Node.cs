@@ -7,7 +7,6 @@ using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Persistence;
 using DistCache.Protocol;
-using DistCache.Routing;
 using DistCache.Transport;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;

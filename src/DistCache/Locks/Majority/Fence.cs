@@ -1,5 +1,4 @@
 using DistCache.Diagnostics;
-using DistCache.Protocol;
 using DistCache.Routing;
 
 namespace DistCache.Locks;

@@ -38,7 +38,7 @@ internal sealed class Founding(NodeContext context, LocalVoter localVoter, Voter
         var startedAt = context.Time.GetTimestamp();
         var members = context.Routing.Current.Others.Select(static member => member.Address);
         var asked = members.Concat(RemoteSeeds(membership)).Concat(FindRivals().Select(static rival => rival.Address));
-        var survey = await calls.SurveyAsync(new VoterStateRequest(Inquiry.Found, []), asked).ConfigureAwait(false);
+        var survey = await calls.SurveyAsync(new VoterStateRequest(Inquiry.Found, localVoter.State.Gone), asked).ConfigureAwait(false);
         if (survey.Latest.ToList() is [_, ..] lineages)
         {
             var source = lineages.Find(state => survey.Works(state.Electorate!))
@@ -75,7 +75,9 @@ internal sealed class Founding(NodeContext context, LocalVoter localVoter, Voter
         // The other servers hold back their own founding only for a while after this server's request.
         if (_obstacle is null && isFounder && context.Time.GetElapsedTime(startedAt) < 2 * calls.Limit)
         {
-            holdOff = survey.HasClientWithElectorate ? (int)LockQuorum.LongestConfirmation.TotalMilliseconds : holdOff;
+            // After a fence, the other side may have had a lineage until the source dropped it.
+            var mayHaveHolders = survey.HasClientWithElectorate || survey.States.Any(static state => state.IsFenced);
+            holdOff = mayHaveHolders ? (int)LockQuorum.LongestConfirmation.TotalMilliseconds : holdOff;
 
             // The oldest server breaks ties, because a new one is more likely to crash.
             var first = new Electorate(

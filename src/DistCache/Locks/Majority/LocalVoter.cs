@@ -235,6 +235,12 @@ internal sealed class LocalVoter
             if (Votes && ids.Except(_state.Gone).ToArray() is [_, ..] news)
             {
                 _state = _state with { Gone = [.. _state.Gone.Concat(news).TakeLast(MostGone)] };
+
+                // A fenced voter stays a member, so the members do not show that the electorate needs a change.
+                if (_state.KnownVoters.Any(voter => news.Contains(voter.Id)))
+                {
+                    Doubt();
+                }
             }
         }
     }

@@ -6,8 +6,8 @@ namespace DistCache.Membership;
 internal interface ISeedSource
 {
     /// <summary>
-    /// The text that identifies a source whose addresses can change, such as a DNS name; null for a fixed list. Nodes whose sources have
-    /// the same name are assumed to get the same answers.
+    /// How the log shows a <em>dynamic</em> source, whose addresses can change, such as a DNS name; null for a fixed list. Only a dynamic
+    /// source can say that a member is gone.
     /// </summary>
     string? Name { get; }
 

@@ -101,6 +101,7 @@ internal static class SampleMessages
             Milliseconds: 6
         );
         yield return new VoterStateRequest(Inquiry.Alert, Gone: [1, ulong.MaxValue]);
+        yield return new VoterStateRequest(Inquiry.Alert, Gone: []) { Forgotten = [Address] };
         yield return new ProposeRequest(To: 1, Lineage: 2, Number: 3, new Ballot(4, 5), Electorate.Voters);
         yield return new InstallRequest(To: 1, Electorate, HoldOffMilliseconds: 2, Bytes("twenty bytes of data"));
         yield return new ChangeCopyRequest(Entry, Version, Table, IsTemporary: true);
@@ -225,6 +226,7 @@ internal static class SampleMessages
             HoldOffMilliseconds = 6,
             Records = Bytes("twenty bytes of data"),
         };
+        yield return new VoterState(Electorate.Voters[0] with { Fences = true }) { IsFenced = true };
         yield return new WitnessReply(IsAccepted: true, IsInformed: false);
         yield return new WitnessReply(IsAccepted: true, IsInformed: true) { KnowsClientHolders = true };
         yield return new WitnessRecordsReply(IsInformed: true, Bytes("twenty bytes of data")) { KnowsClientHolders = true };

@@ -1,0 +1,256 @@
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Simulation.Replication;
+
+namespace DistCache.Simulation.Locks;
+
+/// <summary>
+/// The fence and the verdict of a dynamic source of seeds, in the cases that a platform's deployments rarely produce: partial sources,
+/// outages of the source, and lineages that move while a split lasts.
+/// </summary>
+[Category("Slow")]
+internal sealed class DynamicSeedScenarios : MajorityScenario
+{
+    private const int Fenced = 695;
+
+    private readonly HashSet<SimulatedNode> _withoutSource = [];
+
+    private IList<PeerAddress> Listed => Cluster.Members.Seeds;
+
+    [SetUp]
+    public void RepairSource() => _withoutSource.Clear();
+
+    [Test]
+    public void Source_FailsWhileAllServersAnswer_StopsNothing()
+    {
+        FormListed(servers: 3);
+        RunJobOn(Nodes[0]);
+
+        _withoutSource.UnionWith(Nodes);
+        Simulation.Run(300 * Second);
+
+        ExpectOneTerm();
+        Assert.That(Nodes.Where(WasFenced), Is.Empty);
+    }
+
+    [Test]
+    public void Server_CrashesWhileTheSourceFails_StopsLocksUntilTheSourceDropsItOrItIsForgotten([Values] bool isForgotten)
+    {
+        FormListed(servers: 3);
+        RunJobOn(Nodes[0]);
+
+        _withoutSource.UnionWith(Nodes);
+        Nodes[2].Crash(isMachineOff: true);
+        Simulation.Run(120 * Second);
+        Assert.That(Job.Holders, Is.Empty);
+        ExpectRefusal(Nodes[0], "distcache forget n2");
+
+        if (isForgotten)
+        {
+            Assert.That(Await(CacheCluster.CacheOf(Nodes[1]).Caches.Cluster.ForgetAsync("n2")));
+        }
+        else
+        {
+            _withoutSource.Clear();
+            Listed.Remove(Nodes[2].Address);
+        }
+
+        ExpectHolder(within: (isForgotten ? 40 : 140) * Second, Nodes[..2]);
+    }
+
+    [Test]
+    public void DroppedMajority_ThatIsListedAgainWhileTheSplitLasts_GrantsNothing([Values] bool isRestarted)
+    {
+        FormListed(servers: 3);
+        RunJobOn(Nodes[0]);
+        var majority = Nodes[..2];
+
+        Cluster.Members.Isolate(Nodes[2]);
+        _withoutSource.UnionWith(majority);
+        Drop(majority);
+        ExpectHolder(within: 140 * Second, Nodes[2]);
+        if (isRestarted)
+        {
+            // The new processes know nothing of the fence, and have no answer of the source.
+            Array.ForEach(majority, static node => node.Crash());
+            Start(majority);
+        }
+        else
+        {
+            _withoutSource.Clear();
+            Array.ForEach(majority, node => Listed.Add(node.Address));
+        }
+
+        Simulation.Run(300 * Second);
+        ExpectHolder(within: Second, Nodes[2]);
+        Assert.That(Job.Terms, Has.Count.EqualTo(2));
+
+        Simulation.Network.Heal();
+        _withoutSource.Clear();
+        majority.Select(static node => node.Address).Except(Listed).ToList().ForEach(Listed.Add);
+        Simulation.Run(30 * Second);
+        ExpectVoters(Nodes);
+        ExpectHolder(within: 10 * Second, Nodes);
+    }
+
+    [Test]
+    public void FirstVoter_ThatWakesUpListedBehindASplitAfterItWasDeclaredGone_GrantsNothing()
+    {
+        FormListed(servers: 2);
+        var first = Nodes.Single(node => node.Name == StatusOf(node).Voters[0]);
+        var second = Nodes.Single(node => node != first);
+        RunJobOn(first);
+
+        first.Pause();
+        Drop(first);
+        ExpectHolder(within: 140 * Second, second);
+        Cluster.Members.Isolate(first);
+        Listed.Add(first.Address);
+        first.Resume();
+        Simulation.Run(120 * Second);
+
+        ExpectHolder(within: Second, second);
+        Assert.That(WasFenced(first));
+    }
+
+    [Test]
+    public void Minority_WhileADeploymentReplacesTheMajority_DoesNotTakeItsVotersForGone()
+    {
+        FormListed(servers: 3);
+        RunJobOn(Nodes[0]);
+        var (majority, minority) = (Nodes[..2], Nodes[2]);
+        SimulatedNode[] successors = [Cluster.AddServer(), Cluster.AddServer()];
+        Cluster.Members.Isolate(minority);
+
+        Array.ForEach(successors, node => Listed.Add(node.Address));
+        Start(successors);
+        Simulation.Run(20 * Second);
+        Stop(majority);
+        Drop(majority);
+        Simulation.Run(300 * Second);
+
+        ExpectHolder(within: Second, successors);
+        ExpectRefusal(minority, "sees no majority");
+    }
+
+    [Test]
+    public void Source_ThatNamesOnlySomeServers_FencesNobodyAndDeclaresNobodyGone([Values] bool isSeedCutOff)
+    {
+        FormListed(servers: 3, listed: 1);
+        Simulation.Run(90 * Second);
+        RunJobOn(Nodes[1]);
+
+        // To the seed, the other two look like instances that the platform has dropped.
+        Cluster.Members.Isolate(isSeedCutOff ? Nodes[0] : Nodes[2]);
+        Simulation.Run(300 * Second);
+
+        ExpectOneTerm();
+        Assert.That(Nodes.Where(WasFenced), Is.Empty);
+    }
+
+    [Test]
+    public void UnlistedServers_ThatJoinWhileAListedServerIsDown_GetLocks()
+    {
+        FormListed(servers: 3);
+        Nodes[2].Crash(isMachineOff: true);
+        ExpectVoters(Nodes[..2]);
+
+        Start(Cluster.AddServer(), Cluster.AddServer(), Cluster.AddServer());
+        Simulation.Run(150 * Second);
+
+        ExpectHolder(within: Second, Nodes);
+        Assert.That(Simulation.RunningNodes.Select(TryLock), Is.All.True);
+    }
+
+    [Test]
+    public void NewServer_ThatReachesNoneOfTheListedServers_FoundsNothing()
+    {
+        FormListed(servers: 1);
+        RunJobOn(Nodes[0]);
+        var newcomer = Cluster.AddServer();
+        Cluster.Members.Isolate(newcomer);
+        Listed.Add(newcomer.Address);
+
+        Start(newcomer);
+        Simulation.Run(300 * Second);
+
+        ExpectOneTerm();
+        ExpectRefusal(newcomer, "list instances that do not answer");
+    }
+
+    [Test]
+    public void FirstCall_WhileTheSourceStillListsACrashedPredecessor_WaitsAndGetsTheLock()
+    {
+        CreateListed(servers: 2, listed: 2);
+        Nodes[0].Start();
+        Nodes[0].Crash(isMachineOff: true);
+        Nodes[1].Start();
+
+        var call = CacheCluster.CacheOf(Nodes[1]).Caches.Items.TryAcquireLockAsync("migrations").AsTask();
+        Simulation.Run(70 * Second);
+        Assert.That(call.IsCompleted, Is.False);
+        Drop(Nodes[0]);
+
+        Assert.That(Await(call), Is.Not.Null);
+    }
+
+    [Test]
+    public void FirstCall_WhoseSourceNeverAnswers_ThrowsAfterItsWaitAndNamesTheSource()
+    {
+        CreateListed(servers: 1, listed: 1);
+        _withoutSource.Add(Nodes[0]);
+        Nodes[0].Start();
+
+        var call = CacheCluster.CacheOf(Nodes[0]).Caches.Items.TryAcquireLockAsync("migrations").AsTask();
+        Simulation.Run(42 * Second);
+
+        Assert.That(call.IsCompleted, Is.False);
+        Assert.That(() => Await(call), Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("the registry have never"));
+    }
+
+    [Test]
+    public void FirstCall_ThatIsCancelledDuringItsWait_EndsAndLeavesNoLock()
+    {
+        CreateListed(servers: 1, listed: 1);
+        Nodes[0].Start();
+        using var cancellation = new CancellationTokenSource();
+        var call = CacheCluster.CacheOf(Nodes[0]).Caches.Items.TryAcquireLockAsync("other", null, cancellation.Token).AsTask();
+        Simulation.Run(10 * Second);
+
+        Simulation.Schedule(TimeSpan.Zero, Nodes[0].Life, cancellation.Cancel);
+        Assert.That(() => Await(call), Throws.InstanceOf<OperationCanceledException>());
+
+        Simulation.Run(25 * Second);
+        Assert.That(TryLock(Nodes[0]));
+    }
+
+    private void CreateListed(int servers, int listed)
+    {
+        Create(servers);
+        Cluster.Members.SourceOf = node => new Registry(Listed, () => _withoutSource.Contains(node));
+        Listed.Clear();
+        Array.ForEach(Nodes[..listed], node => Listed.Add(node.Address));
+    }
+
+    private void FormListed(int servers, int? listed = null)
+    {
+        CreateListed(servers, listed ?? servers);
+        Cluster.Form();
+        Simulation.Run(31 * Second);
+    }
+
+    private void Drop(params SimulatedNode[] nodes) => Array.ForEach(nodes, node => Listed.Remove(node.Address));
+
+    private bool WasFenced(SimulatedNode node) => Simulation.Trace.Events.ContainsKey((node.Name, Fenced));
+
+    private sealed class Registry(IList<PeerAddress> listed, Func<bool> fails) : ISeedSource
+    {
+        public string Name => "the registry";
+
+        public ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken)
+        {
+            PeerAddressRange[] ranges = [.. listed.Select(static address => (PeerAddressRange)address)];
+            return new(fails() ? new SeedList([], IsComplete: false) : new SeedList(ranges, IsComplete: true) { Listed = ranges });
+        }
+    }
+}
