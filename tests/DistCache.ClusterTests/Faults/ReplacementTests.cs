@@ -131,17 +131,23 @@ internal sealed class ReplacementTests : ClusterTest, IDisposable
     private static async Task ExpectRecoveryAsync(Cluster cluster, params int[] survivors)
     {
         await Wait.UntilAsync(
-            () => survivors.Any(index => cluster[index].HasLogged(692)),
-            "the survivors give up the voters that are gone",
+            async () =>
+                survivors.Any(index => cluster[index].HasLogged(692))
+                && (await Task.WhenAll(survivors.Select(IsWellAsync))).All(static isWell => isWell),
+            "the survivors give up the voters that are gone, and have new ones",
             LongestRecovery,
             cluster[survivors[0]].HealthAsync
         );
         foreach (var index in survivors)
         {
-            Assert.That(await cluster[index].TryLockAndRenewAsync($"of {index}", Lease, TimeSpan.FromSeconds(50)), Is.Not.Null);
+            Assert.That(await cluster[index].TryLockAndRenewAsync($"of {index}", Lease), Is.Not.Null);
         }
 
         await cluster.WaitUntilAsync("one survivor runs the service", () => survivors.Count(index => Runs(cluster, index)) == 1);
+
+        async Task<bool> IsWellAsync(int index) =>
+            (await cluster[index].ViewAsync()).Members.Count(static member => member.Share > 0) == survivors.Length
+            && !(await cluster[index].HealthAsync()).Contains("Renewing locks are refused", StringComparison.Ordinal);
     }
 
     private static bool Runs(Cluster cluster, int index) =>

@@ -55,7 +55,7 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
         }
 
         var isPartial = listing.OverlooksServer;
-        if (!localVoter.State.Self.Fences || (!isPartial && localVoter.LeaseLeft > RenewalMargin))
+        if (!localVoter.NeedsLease || (!isPartial && localVoter.LeaseLeft > RenewalMargin))
         {
             return;
         }

@@ -43,7 +43,7 @@ internal sealed class LocalVoter
     private (Moment Start, TimeSpan Duration) _lease;
 
     /// <summary>The last electorate that this server has installed was fenced, whether the server still has it or not.</summary>
-    private bool _needsLease;
+    private volatile bool _hadFencedElectorate;
 
     private (long Since, int Milliseconds) _holdOff;
     private long? _rivalSeenAt;
@@ -67,6 +67,9 @@ internal sealed class LocalVoter
 
     /// <summary>Another member has news that may end this server's lineage.</summary>
     public bool IsAlerted => Volatile.Read(ref _isAlerted);
+
+    /// <summary>Whether this server may vote only under a lease: it has promised that, or its last electorate relies on that promise.</summary>
+    public bool NeedsLease => _hadFencedElectorate || _state.Self.Fences;
 
     /// <summary>The rest of the lease; negative when it has run out.</summary>
     public TimeSpan LeaseLeft
@@ -257,7 +260,7 @@ internal sealed class LocalVoter
 
     private void CheckLeaseLocked()
     {
-        if (!_needsLease || LeaseLeftLocked() > TimeSpan.Zero)
+        if (!_hadFencedElectorate || LeaseLeftLocked() > TimeSpan.Zero)
         {
             return;
         }
@@ -290,7 +293,7 @@ internal sealed class LocalVoter
     /// <summary>A server whose source has never answered cannot know its rivals, and a server without a lease must not vote.</summary>
     private bool IsUnvouchedLocked() =>
         (_state.Electorate is null && _gone.Source is not null && !_gone.Listing.HasAnswered)
-        || ((_needsLease || _state.Self.Fences) && LeaseLeftLocked() <= TimeSpan.Zero);
+        || (NeedsLease && LeaseLeftLocked() <= TimeSpan.Zero);
 
     private void InstallLocked(InstallRequest request)
     {
@@ -309,7 +312,7 @@ internal sealed class LocalVoter
             Gone = [.. _state.Gone.Where(next.Has)],
             IsLeaving = _state.IsLeaving,
         };
-        _needsLease = next.IsFenced && _gone.Source is not null;
+        _hadFencedElectorate = next.IsFenced && _gone.Source is not null;
         CheckLeaseLocked();
         Volatile.Write(ref _isInDoubt, false);
     }

@@ -28,6 +28,7 @@ internal sealed class MajorityRule
     private readonly Founding _founding;
     private readonly ElectorateKeeper _keeper;
     private readonly Fence _fence;
+    private readonly Forgetting _forgetting;
     private volatile bool _applies;
     private volatile bool _hasStarted;
     private ElectorateStatus? _reported;
@@ -46,6 +47,7 @@ internal sealed class MajorityRule
         _keeper = new ElectorateKeeper(context, Voter, _calls, change, _founding, random);
         Votes = new MajorityVotes(context, Voter, _calls, _keeper, random);
         _fence = new Fence(context, Voter, _calls);
+        _forgetting = new Forgetting(context, _calls);
         FirstElectorate = new FirstElectorate(context, Votes, _founding);
     }
 
@@ -105,7 +107,7 @@ internal sealed class MajorityRule
         bool IsNeeded() =>
             Voter.State is { Electorate: { } electorate } state
             && (!_keeper.IsReleased || electorate.Has(state.Self.Id))
-            && electorate.HasQuorum(IsPresent)
+            && electorate.HasQuorum(_calls.IsPresent)
             && _calls.Candidates.Any(server => server.Name != _context.Routing.Members.Self.Name);
     }
 
@@ -129,7 +131,7 @@ internal sealed class MajorityRule
         Voter.NoteGone(
             Voter.State.KnownVoters.Where(voter => Survey.HasLeft(voter, _context.Routing.Members)).Select(static voter => voter.Id)
         );
-        NoteForgotten(request.Forgotten);
+        _forgetting.Note(request.Forgotten);
         return Voter.Votes ? Voter.Handle(from.Name, request) : Voter.Read() with { Electorate = Votes.Electorate };
     }
 
@@ -146,13 +148,13 @@ internal sealed class MajorityRule
         var voters = electorate?.Voters ?? [];
         return new ElectorateStatus(
             NamesOf(voters),
-            NamesOf(voters.Where(voter => !IsPresent(voter) && !HasSuccessor(voter))),
+            NamesOf(voters.Where(voter => !_calls.IsPresent(voter) && !HasSuccessor(voter))),
             [.. _calls.LiveServers.Where(server => _calls.HasSetting(server) == false).Select(static server => server.Name.ToString())],
-            IsChanging: electorate?.HasQuorum(IsPresent) == true && !_keeper.IsInStep,
+            IsChanging: electorate?.HasQuorum(_calls.IsPresent) == true && !_keeper.IsInStep,
             FindProblem(electorate)
         )
         {
-            LacksMajority = electorate is null ? _founding.Obstacle is not null : !electorate.HasQuorum(IsPresent),
+            LacksMajority = electorate is null ? _founding.Obstacle is not null : !electorate.HasQuorum(_calls.IsPresent),
         };
     }
 
@@ -163,72 +165,16 @@ internal sealed class MajorityRule
             + "If this lasts, read the health check of a server.";
 
     /// <summary>See <see cref="DistCacheCluster.ForgetAsync"/>.</summary>
-    public async Task<bool> ForgetAsync(NodeName name)
-    {
-        var known = await _calls.SurveyAsync(VoterCalls.Read).ConfigureAwait(false);
-        Voter[] named = [.. known.States.SelectMany(static state => state.KnownVoters).Where(voter => voter.Name == name).Distinct()];
-        var survey = await _calls.SurveyAsync(VoterCalls.Read, named.Select(static voter => voter.Address)).ConfigureAwait(false);
-
-        // A successor with the same name may be running. It is another voter.
-        ulong[] gone = [.. named.Where(voter => survey.StateOf(voter) is null && !IsPresent(voter)).Select(static voter => voter.Id)];
-        if (gone.Length == 0 && (named.Length > 0 || _context.Routing.Members.Find(name) is { IsLive: true }))
-        {
-            throw new InvalidOperationException(
-                $"{name} still answers, or has not been declared dead yet. Only a server whose process has ended can be forgotten. "
-                    + "Stop it, and try again when the members show it as dead."
-            );
-        }
-
-        // A dead server that is no longer a voter still keeps fenced servers from founding, and entries in doubt.
-        var dead = _context.Routing.Members.Servers.Where(server => server.Name == name && server.State == MemberState.Dead);
-        var listed = _context.Gone.Listing.FindRivals().Select(static rival => rival.Address).Where(address => $"{address}" == $"{name}");
-        PeerAddress[] addresses =
-        [
-            .. named
-                .Where(voter => gone.Contains(voter.Id))
-                .Select(static voter => voter.Address)
-                .Union(dead.Select(static server => server.Address))
-                .Union(listed)
-                .Where(address => !survey.HasAnswered(address)),
-        ];
-        var isNews = gone.Length + addresses.Length > 0;
-        NoteForgotten(addresses);
-        var alert = new VoterStateRequest(Inquiry.Alert, gone) { Forgotten = addresses };
-        var told = isNews ? await _calls.SurveyAsync(alert).ConfigureAwait(false) : known;
-        if (!told.IsComplete || !_calls.LiveServers.Any())
-        {
-            throw new DistCacheUnavailableException($"{name} may not be forgotten yet, because not all servers have answered. Try again.");
-        }
-
-        if (isNews)
-        {
-            Log.VoterForgotten(_context.Logger, name.ToString());
-        }
-
-        return isNews;
-    }
-
-    private void NoteForgotten(IReadOnlyList<PeerAddress> addresses)
-    {
-        var absent = _context.Routing.Absent;
-        foreach (var address in addresses)
-        {
-            _context.Gone.Listing.MarkEnded(address);
-            foreach (var member in absent.FindUndecided().Where(member => member.Address == address))
-            {
-                absent.MarkGone(member);
-            }
-        }
-    }
+    public Task<bool> ForgetAsync(NodeName name) => _forgetting.ForgetAsync(name);
 
     private string? FindProblem(Electorate? electorate)
     {
-        if (electorate?.HasQuorum(IsPresent) == false)
+        if (electorate?.HasQuorum(_calls.IsPresent) == false)
         {
             var state = Voter.State;
             Voter[] missing =
             [
-                .. electorate.Voters.Concat(state.Proposal).Where(voter => !IsPresent(voter) && !state.Gone.Contains(voter.Id)),
+                .. electorate.Voters.Concat(state.Proposal).Where(voter => !_calls.IsPresent(voter) && !state.Gone.Contains(voter.Id)),
             ];
             return $"Renewing locks are refused: this node sees no majority of the {electorate.Voters.Count} voters "
                 + "(Replication.MajorityLocks). "
@@ -283,10 +229,6 @@ internal sealed class MajorityRule
             Log.ServersDoNotVote(_context.Logger, warning);
         }
     }
-
-    private bool IsPresent(Voter voter) =>
-        voter.Id == Voter.State.Self.Id
-        || (_context.Routing.Members.Find(voter.Name) is { IsLive: true } member && member.Record.Identity == voter.Identity);
 
     /// <summary>A later process with the voter's name is a live member, like a restarted pod of a StatefulSet.</summary>
     private bool HasSuccessor(Voter voter) => _context.Routing.Members.Find(voter.Name) is { IsLive: true };

@@ -26,6 +26,11 @@ internal sealed class VoterCalls(NodeContext context, LocalVoter localVoter)
             ? localVoter.Votes
             : context.PeerClient.FeaturesOf(server)?.HasFlag(PeerFeatures.Votes);
 
+    /// <summary>Whether the voter is this server, or a live member.</summary>
+    public bool IsPresent(Voter voter) =>
+        voter.Id == localVoter.State.Self.Id
+        || (context.Routing.Members.Find(voter.Name) is { IsLive: true } member && member.Record.Identity == voter.Identity);
+
     public async Task<PeerReply> AskAsync(PeerAddress to, PeerRequest request)
     {
         var self = context.Routing.Members.Self;

@@ -38,7 +38,8 @@ internal sealed class CoordinationCommands(IServiceProvider services, ChangeComm
             case Command.Owners:
                 return reply with { Values = [.. services.GetRequiredService<DistCacheCluster>().View.OwnersOf(command.Keys[0])] };
             case Command.Health:
-                var health = (await services.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Entries.Values.Single();
+                var checks = services.GetRequiredService<HealthCheckService>();
+                var health = (await checks.CheckHealthAsync(static check => check.Name != "distcache-ready")).Entries.Values.Single();
                 return reply with { Values = [$"{health.Status}: {health.Description}"] };
             case Command.Permit:
                 using (var lease = await services.GetRequiredService<DistCacheRateLimiters>().AcquireAsync(Limit, command.Keys[0]))

@@ -1,0 +1,131 @@
+using System.Net;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Locks;
+
+/// <summary>
+/// Says why a server must not found a lineage yet. A server cannot tell a cluster that does not exist from one that it does not reach. So
+/// no rule here is a proof; each rule only makes a second lineage less likely.
+/// </summary>
+internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, VoterCalls calls)
+{
+    /// <summary>How long a new server waits for servers that it has not met, which may have an electorate.</summary>
+    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+
+    private readonly GoneMembers _gone = context.Gone;
+
+    /// <summary>The addresses, besides those of the members, that a survey for these rules must ask.</summary>
+    public IEnumerable<PeerAddress> FindAddressesToAsk(IMembership membership) =>
+        RemoteSeeds(membership).Concat(FindRivals().Select(static rival => rival.Address));
+
+    /// <summary>The obstacle in whole sentences; null if there is none.</summary>
+    /// <param name="membership">Has the seeds.</param>
+    /// <param name="survey">The replies, none of which has an electorate.</param>
+    /// <param name="age">The time since this server has joined.</param>
+    /// <param name="isNewCluster">No server of the survey has just abandoned a lineage.</param>
+    public string? FindObstacle(IMembership membership, Survey survey, TimeSpan age, bool isNewCluster) =>
+        FindLackOfServers(survey)
+        ?? FindLackOfAnswers(survey)
+        ?? (isNewCluster ? FindUnmetServers(membership, survey, age) ?? FindSilentMajority(survey) : null);
+
+    /// <summary>The platform says that these instances run. If they are not fewer than this side, they are likely to have the voters.</summary>
+    public string? FindSilentMajority(Survey survey)
+    {
+        PeerAddress[] silent =
+        [
+            .. FindRivals()
+                .Where(rival => rival.IsListed && !survey.IsRefusing(rival.Address) && !survey.HasAnswerFromHostOf(rival.Address))
+                .Select(static rival => rival.Address)
+                .DistinctBy(static address => address.Host),
+        ];
+        return silent.Length > 0 && silent.Length >= survey.States.Count(static state => state is not { IsFenced: true, IsLeaving: true })
+            ? $"The seeds from {_gone.Source} list instances that do not answer and may hold locks, such as {silent[0]}. This ends when "
+                + "more than half of the instances answer. Repair the network, or remove dead instances from that source."
+            : null;
+    }
+
+    /// <summary>An unlisted server that founds beside silent seeds could never renew its lease.</summary>
+    public bool MustTakePromiseBack(Survey survey) =>
+        localVoter.State.Self.Fences && !_gone.Listing.ListsAllServers && survey.FindUnaccounted(FindRivals()).Any();
+
+    private string? FindLackOfServers(Survey survey)
+    {
+        if (calls.LiveServers.Count() < context.Replication.MinimumMembers)
+        {
+            return $"Fewer servers are running than the {context.Replication.MinimumMembers} of Replication.MinimumMembers.";
+        }
+
+        return calls.LiveServers.FirstOrDefault(server => !survey.HasAnswered(server.Address)) is { } silent
+            ? $"The server {silent.Name} has not answered yet."
+            : null;
+    }
+
+    /// <summary>With a dynamic source, a server must have heard from the source. After a fence, it must have heard from every rival.</summary>
+    private string? FindLackOfAnswers(Survey survey)
+    {
+        if (_gone.Source is not { } source)
+        {
+            return null;
+        }
+
+        if (!_gone.Listing.HasAnswered)
+        {
+            return $"The seeds from {source} have never listed an instance, so this server cannot know whether others run. Correct "
+                + "Cluster.Seeds, or repair that source. A server that always runs alone needs no seeds.";
+        }
+
+        var own = localVoter.Read();
+        if (!own.IsFenced && !survey.States.Any(static state => state is { IsFenced: true, IsLeaving: false }))
+        {
+            return null;
+        }
+
+        return survey.FindUnaccounted(FindRivals()).ToArray() is [var rival, ..]
+                ? $"The seeds from {source} stopped listing this server or its neighbours, so {rival.Address}, which does not answer, may "
+                    + "have chosen new voters. This ends when it answers, or when the seeds have dropped it. If its process has ended, "
+                    + $"\"distcache forget {NameAt(rival.Address)}\" ends it at once."
+            : own.IsFenced && localVoter.LeaseLeft <= TimeSpan.Zero ? $"The seeds from {source} have stopped listing this server."
+            : null;
+    }
+
+    private string? FindUnmetServers(IMembership membership, Survey survey, TimeSpan age)
+    {
+        if (membership.RejectingSeeds.Where(seed => !survey.HasAnswered(seed)).ToArray() is [var refusing, ..])
+        {
+            return $"The seed {refusing} refuses this node, and may have voters of its own. Give both the same cluster name and secret, "
+                + "or remove that seed.";
+        }
+
+        if (age >= Patience)
+        {
+            return null;
+        }
+
+        var isAnySilent =
+            membership.Seeds is not { IsComplete: true }
+            || !RemoteSeeds(membership).All(survey.HasAnswered)
+            || context.Routing.Members.Servers.Any(static server => server.State == MemberState.Dead);
+        if (isAnySilent)
+        {
+            return "A seed or a member is silent, and may hold locks. "
+                + $"This ends when all answer, or {Patience.TotalSeconds} s after the start.";
+        }
+
+        // The only seed of a running cluster is alone after its restart, until the others next dial their seeds.
+        return RemoteSeeds(membership).Any() && !calls.LiveServers.Skip(1).Any()
+            ? "This server is its only seed, so servers that hold locks may not have found it yet. This ends when another server joins, "
+                + $"or {Patience.TotalSeconds} s after the start. A server that always runs alone needs no Cluster.Seeds."
+            : null;
+    }
+
+    private IReadOnlyList<Rival> FindRivals() => _gone.Source is null ? [] : _gone.Listing.FindRivals();
+
+    private string NameAt(PeerAddress address) =>
+        context.Routing.Members.Servers.LastOrDefault(server => server.Address == address)?.Name.ToString() ?? address.ToString();
+
+    /// <summary>No partition can hide a seed on this machine.</summary>
+    private static IEnumerable<PeerAddress> RemoteSeeds(IMembership membership) =>
+        (membership.Seeds?.Addresses ?? []).Where(static seed => !(IPAddress.TryParse(seed.Host, out var ip) && IPAddress.IsLoopback(ip)));
+}
