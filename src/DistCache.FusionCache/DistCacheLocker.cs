@@ -93,7 +93,8 @@ internal sealed class DistCacheLocker(IDistCache locks) : IFusionCacheDistribute
         var beganAt = Stopwatch.GetTimestamp();
         for (var wait = TimeSpan.Zero; ; )
         {
-            var held = await locks.TryLockAndRenewAsync(name, wait, lease: null, token).ConfigureAwait(false);
+            var options = new CacheLockOptions { WaitAtMost = wait, WaitForFirstVoters = false };
+            var held = await locks.TryAcquireLockAsync(name, options, token).ConfigureAwait(false);
             var left = timeout == Timeout.InfiniteTimeSpan ? LongestWait : timeout - Stopwatch.GetElapsedTime(beganAt);
             if (held is not null || left <= TimeSpan.Zero)
             {

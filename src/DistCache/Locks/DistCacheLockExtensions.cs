@@ -37,7 +37,7 @@ public static class DistCacheLockExtensions
         if (options.AutoRenew)
         {
             LockLimits.CheckRenewingLease(options.Lease, "options.Lease");
-            return await cache.TryLockAndRenewAsync(name, options.WaitAtMost, options.Lease, cancellationToken).ConfigureAwait(false);
+            return await AcquireRenewingAsync(cache, name, options, cancellationToken).ConfigureAwait(false);
         }
 
         LockLimits.CheckLease(options.Lease, "options.Lease");
@@ -72,25 +72,8 @@ public static class DistCacheLockExtensions
         ArgumentNullException.ThrowIfNull(cache);
         lease ??= CacheLockOptions.Default.Lease;
         LockLimits.CheckRenewingLease(lease.Value);
-        while (await RenewingCall.TryLockAsync(cache, name, lease.Value, waitAtMost, cancellationToken).ConfigureAwait(false) is { } held)
-        {
-            if (await TryBeginRenewalsAsync(held, cancellationToken).ConfigureAwait(false))
-            {
-                return held;
-            }
-
-            // The witnesses have refused the lock, or it has ended meanwhile. The caller lines up again for the rest of its wait.
-            if (waitAtMost != Timeout.InfiniteTimeSpan)
-            {
-                waitAtMost = held.Lease.WaitLeft;
-                if (waitAtMost <= TimeSpan.Zero)
-                {
-                    return held.Lease.Refusal is { } refusal ? throw refusal : null;
-                }
-            }
-        }
-
-        return null;
+        var options = new CacheLockOptions { WaitAtMost = waitAtMost, Lease = lease.Value };
+        return await AcquireRenewingAsync(cache, name, options, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -117,6 +100,35 @@ public static class DistCacheLockExtensions
         ?? throw new InvalidOperationException(
             $"{cache.GetType()}.TryLockAsync returned null although the wait had no limit. Pass waitAtMost on to the cache that it wraps."
         );
+
+    private static async ValueTask<CacheLock?> AcquireRenewingAsync(
+        IDistCache cache,
+        string name,
+        CacheLockOptions options,
+        CancellationToken cancellationToken
+    )
+    {
+        var waitAtMost = options.WaitAtMost;
+        while (await RenewingCall.TryLockAsync(cache, name, options, waitAtMost, cancellationToken).ConfigureAwait(false) is { } held)
+        {
+            if (await TryBeginRenewalsAsync(held, cancellationToken).ConfigureAwait(false))
+            {
+                return held;
+            }
+
+            // The witnesses have refused the lock, or it has ended meanwhile. The caller lines up again for the rest of its wait.
+            if (waitAtMost != Timeout.InfiniteTimeSpan)
+            {
+                waitAtMost = held.Lease.WaitLeft;
+                if (waitAtMost <= TimeSpan.Zero)
+                {
+                    return held.Lease.Refusal is { } refusal ? throw refusal : null;
+                }
+            }
+        }
+
+        return null;
+    }
 
     // Makes a new lock renew itself, and releases the lock if that fails.
     private static async ValueTask<bool> TryBeginRenewalsAsync(CacheLock held, CancellationToken cancellationToken)

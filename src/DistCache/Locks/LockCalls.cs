@@ -55,9 +55,13 @@ internal sealed class LockCalls(
     /// <summary>See <see cref="IDistCache.TryLockAsync"/>. The arguments are checked.</summary>
     public async ValueTask<CacheLock?> TryLockAsync(byte[] key, TimeSpan lease, TimeSpan waitAtMost, CancellationToken cancellationToken)
     {
-        var call = new LockCall(key, lease, _time.GetTimestamp(), waitAtMost) { IsRenewing = RenewingCall.IsRunning };
+        var renewing = RenewingCall.Options;
+        var call = new LockCall(key, lease, _time.GetTimestamp(), waitAtMost) { IsRenewing = renewing is not null };
         await waitForStart(cancellationToken).ConfigureAwait(false);
-        if (call.IsRenewing && locks.Quorum.WaitForFirstElectorateAsync(cancellationToken) is { IsCompletedSuccessfully: false } first)
+        if (
+            renewing is { WaitForFirstVoters: true }
+            && locks.Quorum.WaitForFirstElectorateAsync(cancellationToken) is { IsCompletedSuccessfully: false } first
+        )
         {
             await first.ConfigureAwait(false);
             call = call with { BeganAt = _time.GetTimestamp() };

@@ -8,27 +8,28 @@ namespace DistCache.Locks;
 /// </summary>
 internal static class RenewingCall
 {
-    private static readonly AsyncLocal<StrongBox<bool>?> Current = new();
+    private static readonly AsyncLocal<StrongBox<CacheLockOptions?>?> Current = new();
 
-    /// <summary>False for work that the call has started and that outlives the call.</summary>
-    public static bool IsRunning => Current.Value is { Value: true };
+    /// <summary>The options of the running call; null outside of one, and for work that outlives the call that has started it.</summary>
+    public static CacheLockOptions? Options => Current.Value?.Value;
 
+    /// <summary>Takes the lock's entry. <paramref name="waitAtMost"/> is what is left of the wait in the options.</summary>
     public static async ValueTask<CacheLock?> TryLockAsync(
         IDistCache cache,
         string name,
-        TimeSpan lease,
+        CacheLockOptions options,
         TimeSpan waitAtMost,
         CancellationToken cancellationToken
     )
     {
-        var isRunning = Current.Value = new StrongBox<bool>(true);
+        var mark = Current.Value = new StrongBox<CacheLockOptions?>(options);
         try
         {
-            return await cache.TryLockAsync(name, lease, waitAtMost, cancellationToken).ConfigureAwait(false);
+            return await cache.TryLockAsync(name, options.Lease, waitAtMost, cancellationToken).ConfigureAwait(false);
         }
         finally
         {
-            isRunning.Value = false;
+            mark.Value = null;
         }
     }
 }

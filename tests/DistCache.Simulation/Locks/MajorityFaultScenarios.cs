@@ -200,6 +200,17 @@ internal sealed class MajorityFaultScenarios : MajorityScenario
     }
 
     [Test]
+    public void FirstCall_ThatDoesNotWaitForTheVoters_Throws()
+    {
+        Create(servers: 1);
+        Nodes[0].Start();
+
+        var call = CacheCluster.CacheOf(Nodes[0]).Caches.Items.TryAcquireLockAsync("page", new() { WaitForFirstVoters = false }).AsTask();
+
+        Assert.That(() => Await(call), Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("is its only seed"));
+    }
+
+    [Test]
     public void FreeLock_WithoutAQuorum_IsNeverReportedAsHeld([Values(0, 300, 1_050, 2_500)] int waitMilliseconds)
     {
         Form(servers: 3);
