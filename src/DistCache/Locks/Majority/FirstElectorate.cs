@@ -22,10 +22,12 @@ internal sealed class FirstElectorate(NodeContext context, MajorityVotes votes, 
 
     private readonly Lock _lock = new();
     private long? _joinedAt;
+    private volatile bool _hasJoinedAlone;
     private Task? _wait;
 
     public void Join()
     {
+        _hasJoinedAlone = context.Routing.Current.Others.IsEmpty;
         lock (_lock)
         {
             _joinedAt = context.Time.GetTimestamp();
@@ -63,7 +65,10 @@ internal sealed class FirstElectorate(NodeContext context, MajorityVotes votes, 
     {
         try
         {
-            while (context.Time.GetElapsedTime(joinedAt) < ExtendedLimit && IsWorthWaiting(await votes.ProbeAsync().ConfigureAwait(false)))
+            while (
+                context.Time.GetElapsedTime(joinedAt) < ExtendedLimit
+                && IsWorthWaiting(await votes.ProbeAsync().ConfigureAwait(false), joinedAt)
+            )
             {
                 await context.Time.DelayAsync(Poll, context.Tasks.Stopping).ConfigureAwait(false);
             }
@@ -72,13 +77,18 @@ internal sealed class FirstElectorate(NodeContext context, MajorityVotes votes, 
         {
             done.TrySetResult();
         }
+    }
 
-        bool IsWorthWaiting(Confirmation result) =>
-            result == Confirmation.TooEarly
-            || (
-                result == Confirmation.NoMajority
-                && votes.Electorate is null
-                && (founding.WaitsForListedSeeds || context.Time.GetElapsedTime(joinedAt) < Limit)
-            );
+    private bool IsWorthWaiting(Confirmation probed, long joinedAt)
+    {
+        var isYoung = context.Time.GetElapsedTime(joinedAt) < Limit;
+        return probed switch
+        {
+            Confirmation.TooEarly => true,
+            Confirmation.NoMajority => votes.Electorate is null && (isYoung || founding.WaitsForListedSeeds),
+
+            // Nodes that began alone have voters as soon as they meet, but agree on the leader of a lock only after the settle window.
+            _ => isYoung && _hasJoinedAlone && !context.Routing.Current.Waiting.IsEmpty,
+        };
     }
 }
