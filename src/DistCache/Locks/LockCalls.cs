@@ -55,7 +55,8 @@ internal sealed class LockCalls(
     /// <summary>See <see cref="IDistCache.TryLockAsync"/>. The arguments are checked.</summary>
     public async ValueTask<CacheLock?> TryLockAsync(byte[] key, TimeSpan lease, TimeSpan waitAtMost, CancellationToken cancellationToken)
     {
-        var renewing = RenewingCall.Options;
+        // A decorator may take locks of its own during the marked call. They hardly have the same lease.
+        var renewing = RenewingCall.Options is { } options && options.Lease == lease ? options : null;
         var call = new LockCall(key, lease, _time.GetTimestamp(), waitAtMost) { IsRenewing = renewing is not null };
         await waitForStart(cancellationToken).ConfigureAwait(false);
         if (

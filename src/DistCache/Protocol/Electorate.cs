@@ -28,7 +28,7 @@ internal sealed record Electorate(ulong Lineage, long Number, IReadOnlyList<Vote
     public bool HasQuorum(Func<Voter, bool> isChosen) => (2 * Voters.Count(isChosen)) + (isChosen(Voters[0]) ? 1 : 0) > Voters.Count;
 
     /// <summary>Whether the voters vote under a lease from their source of seeds. One voter without that promise releases all.</summary>
-    public bool IsFenced => Voters.All(static voter => voter.Fences);
+    public bool UsesFence => Voters.All(static voter => voter.Fences);
 
     public bool Has(ulong id) => Voters.Any(voter => voter.Id == id);
 

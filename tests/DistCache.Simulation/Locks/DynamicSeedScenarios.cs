@@ -149,6 +149,52 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
     }
 
     [Test]
+    public void Majority_ThatTheSourceDropsLongBeforeItIsKilled_IsDeclaredGone()
+    {
+        FormListed(servers: 3);
+        Simulation.Run(90 * Second);
+        RunJobOn(Nodes[1]);
+
+        Drop(Nodes[1..]);
+        Simulation.Run(120 * Second);
+        ExpectOneTerm();
+        Array.ForEach(Nodes[1..], static node => node.Crash(isMachineOff: true));
+
+        ExpectHolder(within: 160 * Second, Nodes[0]);
+    }
+
+    [Test]
+    public void Servers_WhoseFixedSeedsWorkBesideASourceThatNeverAnswers_GetLocks()
+    {
+        CreateListed(servers: 3, listed: 3);
+        var fixedSeeds = new StaticSeedSource(Listed.Select(static address => (PeerAddressRange)address));
+        Cluster.Members.SourceOf = _ => new CombinedSeedSource([fixedSeeds, new Registry([], static () => true)]);
+
+        Start(Nodes);
+
+        ExpectHolder(within: 40 * Second, Nodes);
+        Simulation.Run(120 * Second);
+        ExpectOneTerm();
+    }
+
+    [Test]
+    public void FirstCall_OfAReplacementThatFindsNoMajority_WaitsForTheVerdictAndGetsTheLock()
+    {
+        FormListed(servers: 2);
+        var first = Nodes.Single(node => node.Name == StatusOf(node).Voters[0]);
+        var replacement = Cluster.AddServer();
+        first.Crash(isMachineOff: true);
+        Drop(first);
+        Listed.Add(replacement.Address);
+        replacement.Start();
+
+        var call = CacheCluster.CacheOf(replacement).Caches.Items.TryAcquireLockAsync("migrations").AsTask();
+        Simulation.RunUntil(() => call.IsCompleted, 180 * Second, "the call ends");
+
+        Assert.That(Await(call), Is.Not.Null);
+    }
+
+    [Test]
     public void UnlistedServers_ThatJoinWhileAListedServerIsDown_GetLocks()
     {
         FormListed(servers: 3);

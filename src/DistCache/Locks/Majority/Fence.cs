@@ -11,7 +11,8 @@ namespace DistCache.Locks;
 /// <item>All rivals answer. Then there is no other side, so an outage of the source alone stops nothing.</item>
 /// </list>
 /// A source that names only some of the instances cannot decide which are gone. A server that notices this takes back its promise, which
-/// turns the fence and the source's verdict off for the next electorate. docs/decisions/0045 has the argument.
+/// turns the source's verdict off for the next electorate, and the fence once all rivals know that electorate.
+/// docs/decisions/0045 has the argument.
 /// </summary>
 internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCalls calls)
 {
@@ -29,8 +30,12 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
     /// <summary>The seeds are read at least every 15 s, so an answer that lists this server normally comes before this.</summary>
     private static readonly TimeSpan RenewalMargin = TimeSpan.FromSeconds(14);
 
+    /// <summary>A survey asks every server, and all servers may be making one.</summary>
+    private static readonly TimeSpan SurveyInterval = TimeSpan.FromSeconds(4);
+
     private readonly GoneMembers _gone = context.Gone;
     private long? _listedAt;
+    private long? _surveyedAt;
     private bool _wasFenced;
 
     /// <summary>One round. Rounds must not overlap.</summary>
@@ -39,41 +44,15 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
         var listing = _gone.Listing;
         TakeListing();
         Report();
-        if (!listing.HasAnswered)
-        {
-            // This server does not know who its rivals are.
-            return;
-        }
+        UpdatePromise();
+        var isPartial = listing.OverlooksServer && localVoter.State.Self.Fences;
+        var isDue = isPartial || localVoter.AwaitsRelease || (localVoter.NeedsLease && localVoter.LeaseLeft <= RenewalMargin);
 
-        if (listing.ListsAllServers)
+        // A server whose source has never answered does not know who its rivals are.
+        if (isDue && listing.HasAnswered && !(_surveyedAt is { } last && context.Time.GetElapsedTime(last) < SurveyInterval))
         {
-            localVoter.Promise(fences: true);
-        }
-        else if (localVoter.State.Electorate is { IsFenced: false })
-        {
-            localVoter.Promise(fences: false);
-        }
-
-        var isPartial = listing.OverlooksServer;
-        if (!localVoter.NeedsLease || (!isPartial && localVoter.LeaseLeft > RenewalMargin))
-        {
-            return;
-        }
-
-        _gone.Hurry();
-        var askedAt = Moment.Now(context.Time);
-        var rivals = listing.FindRivals();
-        var survey = await calls.SurveyAsync(VoterCalls.Read, rivals.Select(static rival => rival.Address)).ConfigureAwait(false);
-        if (survey.FindUnaccounted(rivals).Any())
-        {
-            return;
-        }
-
-        localVoter.RenewLease(askedAt, Lease);
-        if (isPartial)
-        {
-            // Only now is there no other side that could still rely on the promise.
-            localVoter.Promise(fences: false);
+            _gone.Hurry();
+            await AskRivalsAsync(isPartial).ConfigureAwait(false);
         }
     }
 
@@ -85,6 +64,42 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
         {
             _listedAt = askedAt;
             localVoter.RenewLease(new Moment(askedAt, context.Time.GetUtcNow() - context.Time.GetElapsedTime(askedAt)), Lease);
+        }
+    }
+
+    /// <summary>Without a survey, the promise is taken back only where no electorate relies on it.</summary>
+    private void UpdatePromise()
+    {
+        var electorate = localVoter.State.Electorate;
+        if (_gone.Listing is { HasAnswered: true, ListsAllServers: true })
+        {
+            localVoter.Promise(fences: true);
+        }
+        else if (electorate is null ? _gone.HasOnlyFixedSeeds && calls.LiveServers.Skip(1).Any() : !electorate.UsesFence)
+        {
+            localVoter.Promise(fences: false);
+        }
+    }
+
+    private async Task AskRivalsAsync(bool isPartial)
+    {
+        var askedAt = Moment.Now(context.Time);
+        _surveyedAt = askedAt.Timestamp;
+        var rivals = _gone.Listing.FindRivals();
+        var survey = await calls.SurveyAsync(VoterCalls.Read, rivals.Select(static rival => rival.Address)).ConfigureAwait(false);
+        if (survey.FindUnaccounted(rivals).Any())
+        {
+            return;
+        }
+
+        localVoter.RenewLease(askedAt, Lease);
+        if (isPartial)
+        {
+            localVoter.Promise(fences: false);
+        }
+        else if (!survey.States.Any(static state => state.Electorate is { UsesFence: true }))
+        {
+            localVoter.ReleaseFromPromise();
         }
     }
 

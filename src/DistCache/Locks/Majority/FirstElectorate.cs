@@ -13,10 +13,10 @@ internal sealed class FirstElectorate(NodeContext context, MajorityVotes votes, 
     public static readonly TimeSpan Limit = FoundingRules.Patience + TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// The limit while the refusal has a foreseeable end. A table of instances keeps the row of a crashed predecessor for over a minute,
-    /// and a hold-off may follow.
+    /// The limit while the refusal has a foreseeable end: the source of seeds will drop a crashed predecessor, and a hold-off follows. The
+    /// cluster promises to recover within this time.
     /// </summary>
-    public static readonly TimeSpan ExtendedLimit = TimeSpan.FromSeconds(150);
+    public static readonly TimeSpan ExtendedLimit = TimeSpan.FromMinutes(3);
 
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(200);
 
@@ -37,28 +37,44 @@ internal sealed class FirstElectorate(NodeContext context, MajorityVotes votes, 
     /// <summary>Completes when the electorate confirms locks, or when there is no point in waiting for that. All calls share one wait.</summary>
     public Task WaitAsync(CancellationToken cancellationToken)
     {
-        TaskCompletionSource done;
+        TaskCompletionSource? created = null;
+        Task wait;
         long joinedAt;
         lock (_lock)
         {
-            if (_wait is not null || _joinedAt is null)
+            // The second condition also lets calls go on if a full heap has kept the wait from beginning.
+            if (_joinedAt is null || context.Time.GetElapsedTime(_joinedAt.Value) >= ExtendedLimit)
             {
-                return ForCaller(_wait ?? Task.CompletedTask);
+                return Task.CompletedTask;
             }
 
-            (done, joinedAt) = (new TaskCompletionSource(), _joinedAt.Value);
-            _wait = done.Task;
+            joinedAt = _joinedAt.Value;
+            wait = _wait ??= (created = new TaskCompletionSource()).Task;
         }
 
-        context.Tasks.Run(nameof(FirstElectorate), () => PollAsync(joinedAt, done));
-        if (context.Tasks.Stopping.IsCancellationRequested)
+        if (created is not null)
         {
-            done.TrySetResult();
+            Begin(joinedAt, created);
         }
 
-        return ForCaller(done.Task);
+        return wait.IsCompleted ? wait : context.Time.Rejoin(wait.ForOneWaiter().WaitAsync(cancellationToken));
+    }
 
-        Task ForCaller(Task wait) => wait.IsCompleted ? wait : context.Time.Rejoin(wait.ForOneWaiter().WaitAsync(cancellationToken));
+    private void Begin(long joinedAt, TaskCompletionSource done)
+    {
+        var isRunning = false;
+        try
+        {
+            context.Tasks.Run(nameof(FirstElectorate), () => PollAsync(joinedAt, done));
+            isRunning = !context.Tasks.Stopping.IsCancellationRequested;
+        }
+        finally
+        {
+            if (!isRunning)
+            {
+                done.TrySetResult();
+            }
+        }
     }
 
     private async Task PollAsync(long joinedAt, TaskCompletionSource done)
@@ -85,9 +101,9 @@ internal sealed class FirstElectorate(NodeContext context, MajorityVotes votes, 
         return probed switch
         {
             Confirmation.TooEarly => true,
-            Confirmation.NoMajority => votes.Electorate is null && (isYoung || founding.WaitsForListedSeeds),
+            Confirmation.NoMajority => isYoung || (votes.Electorate?.UsesFence ?? founding.WaitsForListedSeeds),
 
-            // Nodes that began alone have voters as soon as they meet, but agree on the leader of a lock only after the settle window.
+            // Nodes that began alone have voters as soon as they meet, but share a slot map, and so the leader of a lock, only seconds later.
             _ => isYoung && _hasJoinedAlone && !context.Routing.Current.Waiting.IsEmpty,
         };
     }

@@ -70,7 +70,7 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
             return null;
         }
 
-        if (!_gone.Listing.HasAnswered)
+        if (!_gone.Listing.HasAnswered && localVoter.State.Self.Fences)
         {
             return $"The seeds from {source} have never listed an instance, so this server cannot know whether others run. Correct "
                 + "Cluster.Seeds, or repair that source. A server that always runs alone needs no seeds.";
@@ -83,9 +83,9 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
         }
 
         return survey.FindUnaccounted(FindRivals()).ToArray() is [var rival, ..]
-                ? $"The seeds from {source} stopped listing this server or its neighbours, so {rival.Address}, which does not answer, may "
-                    + "have chosen new voters. This ends when it answers, or when the seeds have dropped it. If its process has ended, "
-                    + $"\"distcache forget {NameAt(rival.Address)}\" ends it at once."
+                ? $"Some servers have stopped voting, because the seeds from {source} did not list them in time. So {rival.Address}, which "
+                    + "does not answer, may have chosen new voters. This ends when it answers, or when the seeds have dropped it. "
+                    + $"If its process has ended, \"distcache forget {NameAt(rival.Address)}\" ends it at once."
             : own.IsFenced && localVoter.LeaseLeft <= TimeSpan.Zero ? $"The seeds from {source} have stopped listing this server."
             : null;
     }

@@ -42,11 +42,11 @@ internal sealed class LocalVoter
     private volatile VoterState _state;
     private (Moment Start, TimeSpan Duration) _lease;
 
-    /// <summary>The last electorate that this server has installed was fenced, whether the server still has it or not.</summary>
-    private volatile bool _hadFencedElectorate;
+    /// <summary>This server has installed an electorate that uses the fence, and another server may still judge by that one.</summary>
+    private volatile bool _isBoundByPromise;
 
     private (long Since, int Milliseconds) _holdOff;
-    private long? _rivalSeenAt;
+    private long? _otherFounderSeenAt;
     private bool _isInDoubt;
     private bool _isAlerted;
 
@@ -68,8 +68,8 @@ internal sealed class LocalVoter
     /// <summary>Another member has news that may end this server's lineage.</summary>
     public bool IsAlerted => Volatile.Read(ref _isAlerted);
 
-    /// <summary>Whether this server may vote only under a lease: it has promised that, or its last electorate relies on that promise.</summary>
-    public bool NeedsLease => _hadFencedElectorate || _state.Self.Fences;
+    /// <summary>Whether this server may vote only under a lease: it has promised that, or others may still rely on that promise.</summary>
+    public bool NeedsLease => _isBoundByPromise || _state.Self.Fences;
 
     /// <summary>The rest of the lease; negative when it has run out.</summary>
     public TimeSpan LeaseLeft
@@ -144,7 +144,7 @@ internal sealed class LocalVoter
             }
             else if (request.Inquiry == Inquiry.Found && from.CompareTo(_routingManager.Members.Self.Name) < 0)
             {
-                _rivalSeenAt = _time.GetTimestamp();
+                _otherFounderSeenAt = _time.GetTimestamp();
             }
 
             return ReadLocked(withRecords: request.Inquiry == Inquiry.Fetch);
@@ -182,7 +182,7 @@ internal sealed class LocalVoter
     {
         lock (_lock)
         {
-            if (_rivalSeenAt is not { } seenAt || _time.GetElapsedTime(seenAt) > recently)
+            if (_otherFounderSeenAt is not { } seenAt || _time.GetElapsedTime(seenAt) > recently)
             {
                 InstallLocked(first);
             }
@@ -215,6 +215,19 @@ internal sealed class LocalVoter
             {
                 _state = _state with { Self = WithId(_state.Self.Id, fences) };
             }
+        }
+    }
+
+    /// <summary>The electorate no longer uses the fence, but a server that has missed that change may still rely on the fence.</summary>
+    public bool AwaitsRelease => _isBoundByPromise && _state.Electorate is { UsesFence: false };
+
+    /// <summary>All rivals have said that their electorates do not use the fence.</summary>
+    public void ReleaseFromPromise()
+    {
+        lock (_lock)
+        {
+            CheckLeaseLocked();
+            _isBoundByPromise &= !AwaitsRelease;
         }
     }
 
@@ -260,7 +273,7 @@ internal sealed class LocalVoter
 
     private void CheckLeaseLocked()
     {
-        if (!_hadFencedElectorate || LeaseLeftLocked() > TimeSpan.Zero)
+        if (!_isBoundByPromise || LeaseLeftLocked() > TimeSpan.Zero)
         {
             return;
         }
@@ -292,7 +305,7 @@ internal sealed class LocalVoter
 
     /// <summary>A server whose source has never answered cannot know its rivals, and a server without a lease must not vote.</summary>
     private bool IsUnvouchedLocked() =>
-        (_state.Electorate is null && _gone.Source is not null && !_gone.Listing.HasAnswered)
+        (_state is { Electorate: null, Self.Fences: true } && !_gone.Listing.HasAnswered)
         || (NeedsLease && LeaseLeftLocked() <= TimeSpan.Zero);
 
     private void InstallLocked(InstallRequest request)
@@ -312,7 +325,7 @@ internal sealed class LocalVoter
             Gone = [.. _state.Gone.Where(next.Has)],
             IsLeaving = _state.IsLeaving,
         };
-        _hadFencedElectorate = next.IsFenced && _gone.Source is not null;
+        _isBoundByPromise |= next.UsesFence && _gone.Source is not null;
         CheckLeaseLocked();
         Volatile.Write(ref _isInDoubt, false);
     }

@@ -199,12 +199,26 @@ internal sealed class MajorityRule
         var outlook =
             missing.All(voter => _context.Gone.IsOnThisMachine(voter.Address))
                 ? "If their processes have ended, locks resume by themselves within a minute. "
-            : electorate.IsFenced && _context.Gone.Source is { } source
+            : electorate.UsesFence && _context.Gone.Source is { } source
                 ? $"Locks resume by themselves about 2 minutes after the seeds from {source} have dropped all instances that do not answer. "
             : "";
+        if (outlook.Length > 0 && FindSilentSeed(missing) is { } seed)
+        {
+            outlook += $"They also wait for {seed}, which the seeds name but which is no member. ";
+        }
+
         return $"Missing: {string.Join(", ", names.Distinct())}. {outlook}{(outlook.Length > 0 ? "Otherwise bring" : "Bring")} each back, "
             + $"or make sure that its process has ended and run \"distcache forget {missing[0].Name}\" (DistCacheCluster.ForgetAsync).";
     }
+
+    /// <summary>A listed address on another machine than any member's, which keeps the missing voters from counting as gone.</summary>
+    private PeerAddress? FindSilentSeed(Voter[] missing) =>
+        (
+            from rival in _context.Gone.Listing.FindRivals()
+            where rival.IsListed && !Array.Exists(missing, voter => voter.Address == rival.Address)
+            where !_context.Routing.Members.Members.Any(member => member.IsLive && member.Address.Host == rival.Address.Host)
+            select (PeerAddress?)rival.Address
+        ).FirstOrDefault();
 
     private void LogChanges()
     {

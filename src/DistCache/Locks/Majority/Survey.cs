@@ -39,6 +39,7 @@ internal sealed class Survey(Dictionary<PeerAddress, PeerReply> replies, Members
     /// <summary>Whether a connection to the address was refused, by the machine or by a firewall.</summary>
     public bool IsRefusing(PeerAddress address) => ReplyOf(address) is PeerFault { Kind: FaultKind.NotListening };
 
+    /// <summary>Whether any port of the address's host has answered, so that the machine is on this side of a partition.</summary>
     public bool HasAnswerFromHostOf(PeerAddress address) => replies.Keys.Any(other => other.Host == address.Host && HasAnswered(other));
 
     /// <summary>An address that was not asked counts as silent.</summary>

@@ -35,6 +35,9 @@ internal sealed class GoneMembers(TimeProvider time, Func<PeerAddress, bool> isO
     /// <summary>The name of the dynamic source that may declare members gone; null if there is none.</summary>
     public string? Source => isEnabled ? _membership?.SeedSource : null;
 
+    /// <summary>The dynamic source has never answered, but fixed addresses are among the seeds.</summary>
+    public bool HasOnlyFixedSeeds => !Listing.HasAnswered && _membership?.Seeds is { Ranges: [_, ..] };
+
     /// <summary>Must be called before the membership joins.</summary>
     public void Follow(IMembership membership)
     {

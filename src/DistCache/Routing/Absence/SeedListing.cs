@@ -77,7 +77,10 @@ internal sealed class SeedListing(TimeProvider time)
         }
     }
 
-    /// <summary>Whether the source omits a live server that it has had time to list. It then names only some of the instances.</summary>
+    /// <summary>
+    /// Whether the source names only some of the instances: it has omitted a live server for a minute, and has either never listed that
+    /// server or listed it on and off. A server that it omits for the first time is probably about to be stopped.
+    /// </summary>
     public bool OverlooksServer
     {
         get
@@ -85,7 +88,9 @@ internal sealed class SeedListing(TimeProvider time)
             lock (_lock)
             {
                 return _rows.Values.Any(row =>
-                    row is { IsLiveServer: true, IsListed: false } && SeriesSinceLocked(row.LiveSince) >= LongestLag
+                    row is { IsLiveServer: true, IsListed: false }
+                    && (!row.WasListed || row.WasRelisted)
+                    && SeriesSinceLocked(Math.Max(row.LiveSince, row.UnlistedSince)) >= LongestLag
                 );
             }
         }
@@ -141,6 +146,7 @@ internal sealed class SeedListing(TimeProvider time)
                     (row.HasEnded, row.IsClient, row.LeftAt) = (false, false, null);
                 }
 
+                row.WasRelisted |= row is { IsListed: false, WasListed: true, IsLive: true };
                 (row.IsListed, row.WasListed) = (true, true);
             }
 
@@ -237,7 +243,7 @@ internal sealed class SeedListing(TimeProvider time)
             if (row.IsListed)
             {
                 row.Touch(now);
-                row.IsListed = false;
+                (row.IsListed, row.UnlistedSince) = (false, now);
             }
 
             row.IsDropped |= OmittedForLocked(row) >= DropTime;
@@ -287,6 +293,11 @@ internal sealed class SeedListing(TimeProvider time)
         public bool IsListed { get; set; }
 
         public bool WasListed { get; set; }
+
+        /// <summary>The source has listed the address again after an omission, while a live member had it.</summary>
+        public bool WasRelisted { get; set; }
+
+        public long UnlistedSince { get; set; } = long.MinValue;
 
         public bool IsDropped { get; set; }
 
