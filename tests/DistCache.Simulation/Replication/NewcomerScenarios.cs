@@ -159,16 +159,21 @@ public sealed class NewcomerScenarios
         cluster.CheckEverything();
     }
 
+    /// <summary>The starting owner imports from the silent one, so only a miss of their common keys cannot be proved.</summary>
     [Test]
-    public void Read_WhileOneOwnerIsSilentAndTheOtherStillStarts_IsAnswered([Range(1, 3)] int seed)
+    public void Read_WhileOneOwnerIsSilentAndTheOtherStillStarts_FindsEachStoredKey([Range(1, 3)] int seed)
     {
         using var cluster = WithSilentSeed(seed);
+        var isKnown = Enumerable
+            .Range(0, 80)
+            .Select(i => i < 40 || cluster.OwnersOf($"k{i}", cluster.Nodes[0]).Any(static owner => owner.Number < 2))
+            .ToArray();
         var reads = Enumerable.Range(0, 80).Select(i => CacheCluster.CacheOf(cluster.Nodes[0]).ReadAsync($"k{i}")).ToArray();
         cluster.Simulation.RunUntil(() => reads.All(static read => read.IsCompleted), cluster.Options.Timeout * 2, "the reads end");
 
         Assert.That(
             reads.Select(static read => (read.Result.Answered, read.Result.Value.HasValue)),
-            Is.EqualTo(Enumerable.Range(0, 80).Select(static i => (true, i < 40))),
+            Is.EqualTo(Enumerable.Range(0, 80).Select(i => (isKnown[i], i < 40))),
             () => cluster.Simulation.Describe()
         );
         cluster.CheckEverything();

@@ -16,6 +16,7 @@ namespace DistCache.Replication;
 /// acknowledged write is at one of them.</item>
 /// <item>Otherwise a hit or tombstone beats a miss, and the higher version wins.</item>
 /// <item>If the owner with the best answer is still importing, the members that it imports from are asked too.</item>
+/// <item>A miss or tombstone needs a <see cref="MissProof"/>. Without one the read begins again while it has time.</item>
 /// <item>Owners with an older answer get the best answer: see <see cref="ReadRepair"/>.</item>
 /// <item>If no owner answers and one refuses the slot, the owners in the newest slot map are asked; in the end all live members.</item>
 /// <item>If they only miss, under other slot maps than this node's, the read waits for the slot maps to agree and begins again.</item>
@@ -48,6 +49,7 @@ internal sealed class QuorumRead(
 
     private long _startedAt = pending.StartedAt;
     private ReadReply? _best;
+    private MissProof _proof;
     private bool _hasRestarted;
     private bool _hasOwnAnswerWithoutLease;
 
@@ -59,6 +61,9 @@ internal sealed class QuorumRead(
 
     /// <summary>The owners in this node's slot map have refused the slot, and no other member has the entry.</summary>
     private bool _doSlotMapsDiffer;
+
+    /// <summary>No node that answered has the entry, but a node that did not answer may have it.</summary>
+    private bool _wasMissUnproven;
 
     /// <summary>The best answer; null if there was none.</summary>
     /// <param name="primary">The slot's primary, or this node if it has begun to read its own disk tier.</param>
@@ -86,14 +91,14 @@ internal sealed class QuorumRead(
 
                 // A quarter of the remaining time is kept for the next round. By default there are six rounds, the last after 775 ms.
                 var delay = AgreementDelays.DelayAfter(retries);
-                if (best is not null || !_doSlotMapsDiffer || delay > TimeLeft * 0.75)
+                if (best is not null || !(_doSlotMapsDiffer || _wasMissUnproven) || delay > TimeLeft * 0.75)
                 {
                     return best;
                 }
 
                 await Task.Delay(delay, time, CancellationToken.None).ConfigureAwait(false);
                 cancellationToken.ThrowIfCancellationRequested();
-                (routing, _wasDisowned, _doSlotMapsDiffer) = (routingManager.Current, false, false);
+                (routing, _wasDisowned, _doSlotMapsDiffer, _wasMissUnproven) = (routingManager.Current, false, false, false);
             }
         }
         finally
@@ -113,6 +118,8 @@ internal sealed class QuorumRead(
 
     private int AnswersWanted => options.ReadFrom == ReadFrom.Majority ? (routing.SlotMap.Owners(pending.Slot).Length / 2) + 1 : 1;
 
+    private bool IsMissUnproven => _best is { Outcome: not ReadOutcome.Hit } && !_proof.IsGivenByOwners(pending.Slot, routing);
+
     private TimeSpan TimeLeft => (pending.IsFollowing ? options.Timeouts.LongestRead : options.Timeout) - time.GetElapsedTime(_startedAt);
 
     /// <summary>The timeout of one request. It leaves time for the other owners if this one is silent.</summary>
@@ -126,6 +133,7 @@ internal sealed class QuorumRead(
         {
             await AskOwnersAsync().ConfigureAwait(false);
             DiscardUnconfirmedAnswer();
+            await DiscardUnprovenMissAsync().ConfigureAwait(false);
             if (_best is not null)
             {
                 return Repaired(_best);
@@ -158,6 +166,29 @@ internal sealed class QuorumRead(
         _hasOwnAnswerWithoutLease = false;
     }
 
+    /// <summary>Forgets the best answer if it says that the key is absent, and the nodes that could know better have not answered.</summary>
+    private async ValueTask DiscardUnprovenMissAsync()
+    {
+        if (!IsMissUnproven)
+        {
+            return;
+        }
+
+        if (_proof.FindVouchedImporter(routingManager.Current.View) is { } importer)
+        {
+            var reply = await AskHolderAsync(importer).ConfigureAwait(false);
+            Consider(reply, importer);
+            if (reply is ReadReply { Role: not SlotRole.NonOwner } || !IsMissUnproven)
+            {
+                return;
+            }
+        }
+
+        _best?.Release();
+        (_best, _wasMissUnproven) = (null, true);
+        _heard.Clear();
+    }
+
     /// <summary>Owners that have timed out may only be slow. They get the rest of the read's time, if no other node can help.</summary>
     private bool TryForgetSilence()
     {
@@ -188,6 +219,7 @@ internal sealed class QuorumRead(
     /// <summary>Asks owners until an answer settles the read. If none does, asks the members that an importing owner has named.</summary>
     private async ValueTask AskOwnersAsync()
     {
+        _proof = default;
         var request = pending.Request with { SlotMapHash = routing.SlotMap.Hash };
         var owners = new Queue<Member>(
             routing
@@ -234,7 +266,7 @@ internal sealed class QuorumRead(
             }
 
             _asked.Remove((answered, reply));
-            Consider(await reply.ConfigureAwait(false), answered);
+            Consider(await reply.ConfigureAwait(false), answered.Address, answered);
             if (IsSettled())
             {
                 return;
@@ -243,10 +275,10 @@ internal sealed class QuorumRead(
 
         var holders = (_best?.Holders ?? []).ToLookup(IsUsable);
         await AskHoldersAsync(holders[true]).ConfigureAwait(false);
-        if (_best?.Outcome == ReadOutcome.Miss)
+        if (_best?.Outcome == ReadOutcome.Miss || IsMissUnproven)
         {
             // A silent member costs the whole timeout, so ask silent members only if nothing was found.
-            await AskHoldersAsync(holders[false]).ConfigureAwait(false);
+            await AskHoldersAsync(holders[false].Union(_proof.Holders).Except(holders[true])).ConfigureAwait(false);
         }
     }
 
@@ -297,8 +329,13 @@ internal sealed class QuorumRead(
     }
 
     /// <summary>Takes a reply into account. <paramref name="owner"/> is its sender, if that was asked as an owner.</summary>
-    private void Consider(PeerReply reply, Member? owner = null)
+    private void Consider(PeerReply reply, PeerAddress sender, Member? owner = null)
     {
+        if (reply is ReadReply answer)
+        {
+            _proof.Add(sender, answer, routing);
+        }
+
         switch (reply)
         {
             case PeerFault { Kind: FaultKind.TimedOut } when owner is not null:
@@ -354,6 +391,7 @@ internal sealed class QuorumRead(
     /// </summary>
     private async ValueTask<ReadReply?> AskEverybodyAsync()
     {
+        _proof = default;
         var usable = routing
             .LiveServers.Where(member => peerClient.IsReachable(member, routing))
             .Select(static member => member.Address)
@@ -377,21 +415,26 @@ internal sealed class QuorumRead(
             _best = null;
         }
 
+        await DiscardUnprovenMissAsync().ConfigureAwait(false);
         return _best;
     }
 
     private async ValueTask AskHoldersAsync(IEnumerable<PeerAddress> holders)
     {
-        var asHolder = pending.Request with { SlotMapHash = routing.SlotMap.Hash, AsHolder = true };
-        var asked = holders.Select(holder =>
-            holder == routing.View.Self.Address
-                ? responder.HandleAsync(asHolder).AsTask()
-                : peerClient.SendAsync(holder, asHolder, RequestTimeout, cancellationToken).AsTask()
-        );
-        foreach (var reply in await Task.WhenAll(asked).ConfigureAwait(false))
+        var asked = holders.ToArray();
+        var replies = await Task.WhenAll(asked.Select(AskHolderAsync)).ConfigureAwait(false);
+        for (var i = 0; i < asked.Length; i++)
         {
-            Consider(reply);
+            Consider(replies[i], asked[i]);
         }
+    }
+
+    private Task<PeerReply> AskHolderAsync(PeerAddress holder)
+    {
+        var (request, timeout) = (pending.Request with { SlotMapHash = routing.SlotMap.Hash, AsHolder = true }, RequestTimeout);
+        return holder == routing.View.Self.Address ? responder.HandleAsync(request).AsTask()
+            : timeout > TimeSpan.Zero ? peerClient.SendAsync(holder, request, timeout, cancellationToken).AsTask()
+            : Task.FromResult<PeerReply>(PeerFault.TimedOut);
     }
 
     private bool IsUsable(PeerAddress address) =>

@@ -17,7 +17,7 @@ namespace DistCache.Replication;
 /// <item>Otherwise it asks the owners: see <see cref="QuorumRead"/>.</item>
 /// <item>If their slot maps differ, the nodes exchange their members and the read is tried again.</item>
 /// </list>
-/// No node forwards a request. If no owner answers, the result is null.
+/// No node forwards a request. If no owner answers, or a miss has no <see cref="MissProof"/>, the result is null.
 /// </summary>
 internal sealed class ReadCoordinator(
     RoutingManager routingManager,
@@ -179,8 +179,8 @@ internal sealed class ReadCoordinator(
         _isClosed ? "this node has stopped"
         : routingManager.Current.LacksServers ? RoutingSnapshot.NoServerReason
         : store.Tier is not null && routingManager.Current.IsAlone ? "the disk tier did not respond in time"
-        : store.Tier is not null ? "no owner of the key could be reached, or could read its disk tier in time"
-        : "no owner of the key could be reached";
+        : store.Tier is not null ? "no owner with all entries of the key's slot could be reached, or could read its disk tier in time"
+        : "no owner with all entries of the key's slot could be reached";
 
     private QuorumRead CreateQuorumRead(PendingRead read, RoutingSnapshot routing, CancellationToken cancellationToken) =>
         new(read, routing, routingManager, responder, peerClient, stalled, repair, time, options, cancellationToken);

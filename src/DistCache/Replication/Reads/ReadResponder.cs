@@ -84,6 +84,9 @@ internal sealed class ReadResponder(
             nearDirectory.Mark(key, request.Holder);
         }
 
+        // Before the look-up: the import from a holder can end just after it, and the reader would then not ask the node with the entry.
+        var holders = role == SlotRole.Importing ? outdated.TrustedAmong(routing.Import.HoldersOf(slot), key) : [];
+
         // The transport gives the buffer of an inline read back at once.
         var buffer = request.WithValue ? ValueBufferPool.Rent(request.IsInline ? PeerLimits.InlineBytes : FirstRentBytes) : [];
         var found = ReadLocal(key, buffer, request.Renew, out var info, out var length);
@@ -119,7 +122,7 @@ internal sealed class ReadResponder(
             buffer.AsMemory(0, found == LookupOutcome.Hit && !isWithheld ? length : 0)
         )
         {
-            Holders = role == SlotRole.Importing ? outdated.TrustedAmong(routing.Import.HoldersOf(slot), key) : [],
+            Holders = holders,
             Rented = buffer,
             LacksLease = !isLeased,
             EndsAt = isHit ? info.Expiration.EndsAt : 0,

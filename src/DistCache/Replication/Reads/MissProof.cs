@@ -1,0 +1,87 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Says whether the replies of one round of a <see cref="QuorumRead"/> prove that a key is absent. A tombstone needs the same proof as a
+/// miss: the key may have been written again, or used at another node. Each of these is a proof:
+/// <list type="bullet">
+/// <item>An owner with the complete slot has answered.</item>
+/// <item>Each live owner has answered, and none of them imports from another member. Such owners only lack a lease, or use another slot
+/// map.</item>
+/// <item>An importing owner has answered, and so has each member that it imports from: see <see cref="FindVouchedImporter"/>.</item>
+/// </list>
+/// </summary>
+/// <remarks>A struct, so that a read which a complete owner answers allocates nothing for it.</remarks>
+internal struct MissProof
+{
+    private bool _hasCompleteAnswer;
+    private List<Answer>? _answers;
+
+    /// <summary>The members that any importing owner has named.</summary>
+    public readonly IEnumerable<PeerAddress> Holders => Answers.SelectMany(static answer => answer.Holders).Distinct();
+
+    private readonly IEnumerable<Answer> Answers => _answers ?? Enumerable.Empty<Answer>();
+
+    public void Add(PeerAddress sender, ReadReply reply, RoutingSnapshot routing)
+    {
+        // While the slot map has too few owners, a temporary replica gets each write. Its tombstone records a removal that it took part in.
+        _hasCompleteAnswer |= reply.Role switch
+        {
+            SlotRole.Primary or SlotRole.Replica => reply.Outcome != ReadOutcome.Miss || reply.SlotMapHash == routing.SlotMap.Hash,
+            SlotRole.NonOwner => reply.Outcome == ReadOutcome.Tombstone && routing.HasTemporaryReplicas,
+            _ => false,
+        };
+        if (!_hasCompleteAnswer)
+        {
+            (_answers ??= []).Add(new(sender, reply.Outcome == ReadOutcome.NotMine, reply.Holders));
+        }
+    }
+
+    /// <summary>Whether the answers of the owners are a proof by themselves.</summary>
+    public readonly bool IsGivenByOwners(Slot slot, RoutingSnapshot routing)
+    {
+        if (_hasCompleteAnswer)
+        {
+            return true;
+        }
+
+        foreach (var index in routing.SlotMap.Owners(slot))
+        {
+            if (RoutingManager.CanHoldData(routing[index]) && !HasReplied(routing[index].Address))
+            {
+                return false;
+            }
+        }
+
+        return !Holders.Any();
+    }
+
+    /// <summary>
+    /// An importing owner whose holders have all answered, or have left or were declared dead; null if there is none. A holder that refuses
+    /// the read has not answered. The owner must be asked once more, because an entry can move past the read:
+    /// <list type="number">
+    /// <item>The owner says that it lacks the entry.</item>
+    /// <item>A holder hands the entry off to the owner, and drops it.</item>
+    /// <item>The holder says that it lacks the entry.</item>
+    /// </list>
+    /// </summary>
+    public readonly PeerAddress? FindVouchedImporter(MembershipView view)
+    {
+        var answered = Answers.Where(static answer => !answer.IsRefusal).Select(static answer => answer.Sender).ToHashSet();
+        return Answers
+            .FirstOrDefault(answer => answer.Holders.Count > 0 && answer.Holders.All(holder => answered.Contains(holder) || IsGone(holder)))
+            ?.Sender;
+
+        // A member that this node does not know yet is not gone.
+        bool IsGone(PeerAddress holder) =>
+            view.Members.Any(member => member.Address == holder) && !view.Members.Any(member => member.Address == holder && member.IsLive);
+    }
+
+    private readonly bool HasReplied(PeerAddress member) => Answers.Any(answer => answer.Sender == member);
+
+    private sealed record Answer(PeerAddress Sender, bool IsRefusal, IReadOnlyList<PeerAddress> Holders);
+}

@@ -1,0 +1,128 @@
+using DistCache.Protocol;
+using static DistCache.Simulation.Replication.CacheCluster;
+using static DistCache.Simulation.Replication.ImportingCluster;
+
+namespace DistCache.Simulation.Replication;
+
+/// <summary>A read misses only on the word of a node that can know, and then it misses at once.</summary>
+[Category("Slow")]
+internal sealed class MissScenarios
+{
+    /// <summary>A few round trips, and less than any time-out.</summary>
+    private static readonly TimeSpan AtOnce = TimeSpan.FromMilliseconds(15);
+
+    private static readonly (bool, int?) Unanswered = (false, null);
+
+    private static readonly (bool, int?) Missed = (true, null);
+
+    [Test]
+    public void Read_WhileTheOldInstanceStalls_IsNotAnswered([Values] ReadFrom readFrom, [Values] bool isClient, [Range(1, 2)] int seed)
+    {
+        using var deployment = new ImportingCluster(seed: seed, hasClient: isClient, options: new() { ReadFrom = readFrom }).Join();
+        deployment.Old.Pause();
+
+        Assert.That(deployment.ReadAll(deployment.Caller, StoredKeys), Is.All.EqualTo(Unanswered), deployment.Simulation.Describe);
+        deployment.Recover();
+    }
+
+    [Test]
+    public void Read_WhileTheOldInstanceStallsBriefly_WaitsForIt([Values(300, 700)] int milliseconds)
+    {
+        using var deployment = new ImportingCluster().Join();
+        deployment.Old.Pause();
+        deployment.Simulation.Schedule(TimeSpan.FromMilliseconds(milliseconds), null, () => deployment.Old.Resume());
+
+        Assert.That(deployment.ReadAll(deployment.Caller, StoredKeys).Select(static read => read.Value), Has.None.Null);
+    }
+
+    [Test]
+    public void Read_WhileTheOldInstanceRefusesReads_IsNotAnswered([Values] bool isBothOwnersNew)
+    {
+        using var deployment = new ImportingCluster().Join(newcomers: isBothOwnersNew ? 3 : 1);
+        CacheOf(deployment.Old).Intercept = static request => request is ReadRequest ? new(FaultKind.Failed, "It cannot read.") : null;
+
+        Assert.That(deployment.ReadAll(deployment.Caller, StoredKeys), Is.All.EqualTo(Unanswered), deployment.Simulation.Describe);
+    }
+
+    [Test]
+    public void Read_AfterTheOldInstanceWasDeclaredDead_Misses()
+    {
+        using var deployment = new ImportingCluster().Join();
+        deployment.Old.Crash(isMachineOff: true);
+        deployment.Cluster.Settle();
+
+        Assert.That(deployment.ReadAll(deployment.Caller, StoredKeys, AtOnce), Is.All.EqualTo(Missed), deployment.Simulation.Describe);
+    }
+
+    [Test]
+    public void Read_OfAnAbsentKey_WhileHealthyMembersImport_MissesAtOnce([Values(1, 3)] int newcomers, [Values] bool isAfterADeath)
+    {
+        using var deployment = new ImportingCluster(servers: isAfterADeath ? 2 : 1);
+        if (isAfterADeath)
+        {
+            deployment.Cluster.Nodes[1].Crash(isMachineOff: true);
+            deployment.Cluster.Settle();
+        }
+
+        deployment.Join(newcomers);
+
+        foreach (var node in deployment.Simulation.RunningNodes)
+        {
+            Assert.That(deployment.ReadAll(node, AbsentKeys, AtOnce), Is.All.EqualTo(Missed), deployment.Simulation.Describe);
+        }
+    }
+
+    [Test]
+    public void Read_InAFreshCluster_MissesAtOnce([Values(1, 2, 4)] int servers)
+    {
+        using var cluster = new CacheCluster(servers);
+        foreach (var node in cluster.Nodes)
+        {
+            node.Start();
+        }
+
+        var first = CacheOf(cluster.Nodes[0]);
+        cluster.Simulation.RunUntil(() => first.HasStarted, TimeSpan.FromSeconds(20), "it starts");
+        var reads = Array.ConvertAll(AbsentKeys, key => first.ReadAsync(key));
+        cluster.Simulation.RunUntil(() => reads.All(static read => read.IsCompleted), cluster.Options.Timeout / 4, "the reads end");
+
+        Assert.That(reads.Select(static read => read.Result), Is.All.EqualTo(Missed), cluster.Simulation.Describe);
+    }
+
+    /// <summary>The returning node's tombstone is as little proof as an empty slot: the key was written again meanwhile.</summary>
+    [Test]
+    public void Read_OfAnOldTombstone_WhileTheOtherOwnerStalls_IsNotAnswered()
+    {
+        using var cluster = new CacheCluster(2, profile: Patient).Form();
+        var (returning, other) = (cluster.Nodes[0], cluster.Nodes[1]);
+        cluster.Simulation.Observe(cluster.WriteAsync(other, "k0", isRemove: true));
+        cluster.Simulation.Run(AtOnce);
+        cluster.Members.Network[other.Address, returning.Address] = Link.Cut;
+        returning.Pause();
+        cluster.Simulation.Observe(cluster.WriteAsync(other, "k0"));
+        cluster.Simulation.Run(cluster.Options.Timeout * 1.5);
+        Assert.That(cluster.History.Acknowledged, Is.EqualTo(2), cluster.Simulation.Describe);
+
+        other.Pause();
+        returning.Resume();
+        var read = CacheOf(returning).ReadAsync("k0");
+        cluster.Simulation.RunUntil(() => read.IsCompleted, cluster.Options.Timeout * 3, "the read ends");
+
+        Assert.That(read.Result, Is.EqualTo(Unanswered), cluster.Simulation.Describe);
+    }
+
+    /// <summary>
+    /// The owners say that they lack the entry. The former owner then hands it to them and drops it, before the read asks that node.
+    /// </summary>
+    [Test]
+    public void Read_WhileTheEntryIsHandedOff_FindsIt()
+    {
+        using var deployment = new ImportingCluster().Join(newcomers: 3);
+        var key = StoredKeys.First(key => !deployment.Cluster.OwnersOf(key, deployment.Old).Contains(deployment.Old));
+        var reader = deployment.Cluster.OwnersOf(key, deployment.Old)[0];
+
+        var read = deployment.OvertakeByHandoff(reader, key, () => CacheOf(reader).ReadAsync(key));
+
+        Assert.That(read.Value, Is.Not.Null, deployment.Simulation.Describe);
+    }
+}
