@@ -68,7 +68,6 @@ internal sealed class ImportingCluster : IDisposable
     /// <summary>Runs a call whose request reaches the old instance just after that instance has handed the key's entry off.</summary>
     public T OvertakeByHandoff<T>(SimulatedNode caller, string key, Func<Task<T>> call)
     {
-        // The hand-off begins a round each second, and the round waits a second for each lost request.
         var isRoundBegun = false;
         Simulation.Network.Loses = static message => message is StampedRequest { Request: TransferRequest };
         Simulation.Network.Sent = (from, message) =>
@@ -78,20 +77,14 @@ internal sealed class ImportingCluster : IDisposable
             Simulation.Run(Link.Good.MinimumDelay);
         }
 
-        // Only the requests for this key are slow, so the caller's answers to the hand-off overtake them.
-        var slow = new Link(Cluster.Options.Timeout / 10, Cluster.Options.Timeout / 10);
-        Simulation.Network.Loses = message =>
-        {
-            Simulation.Network.Heal();
-            return message is StampedRequest { Request: TransferRequest };
-        };
-        Simulation.Network.Sent = (from, message) =>
-        {
-            if (message is StampedRequest { Request: ReadRequest { AsHolder: true } })
+        // The entry travels while the owners have answered already, and the question to the old instance is still under way.
+        Simulation.Network.Sent = (_, message) =>
+            Simulation.Network.Default = (message as StampedRequest)?.Request switch
             {
-                Simulation.Network[from, Old.Address] = slow;
-            }
-        };
+                ReplicateRequest => new Link(Cluster.Options.Timeout / 50, Cluster.Options.Timeout / 50),
+                ReadRequest { AsHolder: true } => new Link(Cluster.Options.Timeout / 6, Cluster.Options.Timeout / 6),
+                _ => Link.Good,
+            };
         Assert.That(CacheOf(caller).Held(key), Is.Null, Simulation.Describe);
         var result = Await(call());
         Assert.That(CacheOf(Old).Held(key), Is.Null, Simulation.Describe);

@@ -177,6 +177,9 @@ internal sealed class PresentEntry(
             && (member.State == MemberState.Alive || context.PeerClient.IsUsable(member) || holders.Contains(member.Address))
         );
         var answered = await AskAsync(routing, [.. members]).ConfigureAwait(false);
+
+        // A member may have handed the entry off to this node, and dropped it before it answered.
+        Refresh();
         if (answered.Exists(answer => IsFormerOwner(answer.Member)))
         {
             Doubt = null;
