@@ -49,10 +49,18 @@ internal sealed class KeyPages : IDisposable
         _listener = node.Cluster.Listen(Channel, (_, question) => Task.Run(() => AnswerAsync(question)).Forget());
     }
 
-    /// <exception cref="RedisException">The owner does not answer.</exception>
-    public async ValueTask<KeyPage> ReadAsync(TopologyView view, Member owner, ulong position, KeyFilter filter) =>
-        await TryReadCheaplyAsync(view, owner, position, filter).ConfigureAwait(false)
-        ?? await FilterAsync(view, owner, position, filter).ConfigureAwait(false);
+    /// <exception cref="RedisException">The owner does not answer, or lacks keys that it still imports.</exception>
+    public async ValueTask<KeyPage> ReadAsync(TopologyView view, Member owner, ulong position, KeyFilter filter)
+    {
+        // A count says of no key that it is absent, and monitors ask for it also during a deployment.
+        if (position == 0 && !filter.OnlyCounts)
+        {
+            await WaitForImportAsync(view, owner).ConfigureAwait(false);
+        }
+
+        return await TryReadCheaplyAsync(view, owner, position, filter).ConfigureAwait(false)
+            ?? await FilterAsync(view, owner, position, filter).ConfigureAwait(false);
+    }
 
     /// <summary>Null if the owner would have to send its values.</summary>
     public async ValueTask<KeyPage?> TryReadCheaplyAsync(TopologyView view, Member owner, ulong position, KeyFilter filter)
@@ -78,6 +86,17 @@ internal sealed class KeyPages : IDisposable
     }
 
     public void Dispose() => _listener.Dispose();
+
+    private static RedisException Unanswered(Member owner) => new($"ERR {owner.Name} did not answer: begin the scan again");
+
+    private async ValueTask WaitForImportAsync(TopologyView view, Member owner)
+    {
+        var patience = _node.Options.Replication.Timeout;
+        if (!(await _node.Entries.HasImportedAsync(view, owner, patience).ConfigureAwait(false) ?? throw Unanswered(owner)))
+        {
+            throw new RedisException($"ERR {owner.Name} has not received all its keys yet: begin the scan again later");
+        }
+    }
 
     private async Task AnswerAsync(ClusterMessage question)
     {
@@ -111,7 +130,7 @@ internal sealed class KeyPages : IDisposable
         var next = await _node
             .Entries.ScanAsync(view, owner, position, filter.Limit, Collect, withValues: filter.Type is not null)
             .ConfigureAwait(false)
-            ?? throw new RedisException($"ERR {owner.Name} did not answer: begin the scan again");
+            ?? throw Unanswered(owner);
         return new KeyPage(next, count, keys);
 
         void Collect(ReadOnlySpan<byte> key, EntryVersion version, ScannedValue value)

@@ -13,7 +13,7 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
     private readonly EntryReader _reader = data.Reader;
     private readonly ReadJudge _judge = data.Judge;
     private readonly TimeProvider _time = context.Time;
-    private readonly EntryScanner _scanner = new(context.Store, context.PeerClient, context.Replication);
+    private readonly EntryScanner _scanner = new(context.Routing, context.Store, context.PeerClient, context.Time, context.Replication);
 
     public ReadFailurePolicy ReadFailures => readFailures;
 
@@ -86,6 +86,9 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
             ? await reply.ConfigureAwait(false)
             : await ChangeCoordinator.LeaveLeaderAsync(reply, _time).ConfigureAwait(false);
     }
+
+    public ValueTask<bool?> HasImportedAsync(TopologyView topology, Member primary, TimeSpan patience) =>
+        _scanner.HasImportedAsync(topology.Routing, primary, patience);
 
     public ValueTask<ScanPosition?> ScanAsync(
         TopologyView topology,

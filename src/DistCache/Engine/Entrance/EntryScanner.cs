@@ -7,9 +7,31 @@ using DistCache.Storage;
 namespace DistCache.Engine;
 
 /// <summary>The scans of <see cref="IEntries"/>. Another node sends its entries as it would for an import, with their values.</summary>
-internal sealed class EntryScanner(EntryStore store, PeerClient peerClient, ReplicationOptions options)
+internal sealed class EntryScanner(
+    RoutingManager routingManager,
+    EntryStore store,
+    PeerClient peerClient,
+    TimeProvider time,
+    ReplicationOptions options
+)
 {
     private const int TransferBytes = 256 << 10;
+
+    /// <summary>How often a scan checks whether an import has ended. The import of a small cache takes about this long.</summary>
+    private static readonly TimeSpan ImportInterval = TimeSpan.FromMilliseconds(50);
+
+    public async ValueTask<bool?> HasImportedAsync(RoutingSnapshot routing, Member primary, TimeSpan patience)
+    {
+        var startedAt = time.GetTimestamp();
+        var hasImported = await HasImportedNowAsync(routing, primary).ConfigureAwait(false);
+        while (hasImported == false && time.GetElapsedTime(startedAt) < patience)
+        {
+            await Task.Delay(ImportInterval, time).ConfigureAwait(false);
+            hasImported = await HasImportedNowAsync(routing, primary).ConfigureAwait(false);
+        }
+
+        return hasImported;
+    }
 
     public async ValueTask<ScanPosition?> ScanAsync(
         RoutingSnapshot routing,
@@ -74,6 +96,25 @@ internal sealed class EntryScanner(EntryStore store, PeerClient peerClient, Repl
             ref cursor,
             new Page(int.MaxValue, visitor)
         );
+    }
+
+    /// <summary>A member with another slot map may not have begun the import. Another node tells only about all its slots at once.</summary>
+    private async ValueTask<bool?> HasImportedNowAsync(RoutingSnapshot routing, Member primary)
+    {
+        if (routing.IsSelf(primary))
+        {
+            var current = routingManager.Current;
+            return SlotsLedBy(routing, primary).All(slot => current.RoleOf(slot) is SlotRole.Primary or SlotRole.Replica);
+        }
+
+        if (routing.LacksServers)
+        {
+            return null;
+        }
+
+        var request = new SlotInventoryRequest(routing.SlotMap.Hash);
+        var reply = await peerClient.SendAsync(primary, request, routing, options.Timeout, CancellationToken.None).ConfigureAwait(false);
+        return reply is SlotInventoryReply inventory ? inventory.IsImportComplete && inventory.SlotMapHash == routing.SlotMap.Hash : null;
     }
 
     /// <summary>Cleared entries stay in memory for some seconds.</summary>

@@ -64,6 +64,15 @@ internal interface IEntries
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     ValueTask<ChangeReply> ChangeAsync(ChangeRequest change, ChangeMode mode, CancellationToken cancellationToken);
 
+    /// <summary>
+    /// Whether a member has imported the slots of which it is the primary. Until then a scan of that member omits entries. Null if the
+    /// member does not answer.
+    /// </summary>
+    /// <param name="topology">The slot map by which the member is the primary.</param>
+    /// <param name="primary">The member.</param>
+    /// <param name="patience">How long to wait for the end of a running import.</param>
+    ValueTask<bool?> HasImportedAsync(TopologyView topology, Member primary, TimeSpan patience);
+
     /// <summary>Visits a page of the entries of which a member is the primary. Null if that member does not answer.</summary>
     /// <param name="topology">The slot map by which the member is the primary.</param>
     /// <param name="primary">The member.</param>

@@ -38,7 +38,8 @@ internal sealed class KeySearch
     )
     {
         var (search, began) = (new KeySearch(prefix), time.GetTimestamp());
-        ScanPosition? next = new ScanPosition(0, IsEnd: false);
+        var hasImported = await entries.HasImportedAsync(view, primary, patience: TimeSpan.Zero).ConfigureAwait(false);
+        ScanPosition? next = hasImported is null ? null : new ScanPosition(0, IsEnd: false);
         while (next is { IsEnd: false } page && time.GetElapsedTime(began) < TimeLimit && !stop.IsCancellationRequested)
         {
             // Leave the thread that reads the asking node's connection, and let other work run between two pages.
@@ -46,7 +47,7 @@ internal sealed class KeySearch
             next = await entries.ScanAsync(view, primary, page.Position, PageEntries, search.Visit).ConfigureAwait(false);
         }
 
-        return new FoundKeys([.. search._found], search._hasMore, IsComplete: next is { IsEnd: true });
+        return new FoundKeys([.. search._found], search._hasMore, IsComplete: hasImported == true && next is { IsEnd: true });
     }
 
     private static int Compare(ReadOnlySpan<byte> left, ReadOnlySpan<byte> right) =>
