@@ -13,7 +13,7 @@ using static DistCache.Simulation.Replication.ImportingCluster;
 
 namespace DistCache.Simulation.Replication;
 
-/// <summary>The old instance has the only copies, and stalls while a newcomer imports them. No feature may take its entries for absent.</summary>
+/// <summary>The old instance has the only copies, and stalls while a newcomer imports them. No feature may take them for absent.</summary>
 [Category("Slow")]
 internal sealed class MissFeatureScenarios
 {

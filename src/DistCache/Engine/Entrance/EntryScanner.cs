@@ -98,7 +98,7 @@ internal sealed class EntryScanner(
         );
     }
 
-    /// <summary>A member with another slot map may not have begun the import. Another node tells only about all its slots at once.</summary>
+    /// <summary>A member with another slot map may not have begun the import. Other nodes report only on all slots at once.</summary>
     private async ValueTask<bool?> HasImportedNowAsync(RoutingSnapshot routing, Member primary)
     {
         if (routing.IsSelf(primary))

@@ -166,7 +166,7 @@ internal sealed class QuorumRead(
         _hasOwnAnswerWithoutLease = false;
     }
 
-    /// <summary>Forgets the best answer if it says that the key is absent, and the nodes that could know better have not answered.</summary>
+    /// <summary>Forgets the best answer if it says that the key is absent, and a node that may know better has not answered.</summary>
     private async ValueTask DiscardUnprovenMissAsync()
     {
         if (!IsMissUnproven)
