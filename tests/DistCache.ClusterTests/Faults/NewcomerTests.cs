@@ -8,6 +8,11 @@ internal sealed class NewcomerTests : ClusterTest
 {
     private const int Sessions = 100;
 
+    /// <summary>So many entries of 2 kB take much longer to import than a new member takes to own slots.</summary>
+    private const int ImportedEntries = 20_000;
+
+    private const string Refusal = "unavailable";
+
     [Test]
     public async Task FirstNode_KilledAsSoonAsTheOthersAreMembers_TakesNoSessionWithIt()
     {
@@ -26,5 +31,44 @@ internal sealed class NewcomerTests : ClusterTest
 
         Assert.That(share, Is.EqualTo(1), "The sessions are written before the newcomers own slots.");
         await AssertHoldsAsync(cluster, sessions);
+    }
+
+    [Test]
+    public async Task Newcomer_WhileTheOldInstanceIsPaused_MissesNoStoredEntry()
+    {
+        // Profile Lan declares the paused node dead only after several seconds.
+        var cluster = NewCluster(2, NodeHost.ConsoleRole, "--DistCache:Cluster:Profile=Lan");
+        await cluster.StartAsync(0);
+        var value = new string('v', 2_000);
+        string[] keys = [.. Enumerable.Range(0, ImportedEntries).Select(static i => $"entry:{i}")];
+        foreach (var part in keys.Chunk(1_000))
+        {
+            await cluster[0].SetAsync(part, value);
+        }
+
+        await cluster.StartAsync(1);
+        await cluster.WaitUntilAsync("the newcomer owns slots", async () =>
+            (await cluster[1].ViewAsync()).Find(Cluster.NameOf(1))!.Share > 0
+        );
+        cluster[0].Pause();
+        var values = await Task.WhenAll(keys.Take(Sessions).Select(ReadOrRefusalAsync));
+        cluster[0].Continue();
+
+        Assert.That(values, Has.None.Null, "A stored entry was reported as absent.");
+        Assert.That(values, Has.Some.EqualTo(Refusal), "The old instance is paused before the newcomer has all entries.");
+        await cluster.WaitUntilAgreedAsync();
+        await AssertHoldsAsync(cluster, keys.Take(Sessions).ToDictionary(static key => key, _ => value));
+
+        async Task<string?> ReadOrRefusalAsync(string key)
+        {
+            try
+            {
+                return await cluster[1].GetAsync(key);
+            }
+            catch (NodeErrorException exception) when (exception.IsUnavailable)
+            {
+                return Refusal;
+            }
+        }
     }
 }
