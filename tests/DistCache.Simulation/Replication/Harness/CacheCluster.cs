@@ -463,6 +463,7 @@ internal sealed class CacheCluster : IDisposable
         var (start, hadStopped, isPromised) = (Simulation.Elapsed, CacheOf(node).HasStopped, AreReadsPromised(node));
         var cache = CacheOf(node);
         var waitsForOwnWrite = cache.Engine.Data.Writes.InFlight.EndOf(Encoding.UTF8.GetBytes(key)) is not null;
+        var mayLackProof = MayMissLackProof(node, key);
         var (answered, value) = await cache.ReadAsync(key, version => ReplicaReads.Answered(node, key, version));
 
         // Such a read begins only when that write has ended, so a stop in between refuses it.
@@ -472,12 +473,26 @@ internal sealed class CacheCluster : IDisposable
             MayLoseValues && value is null ? null
             : answered ? History.Judge(key, value, start - Staleness, Simulation.Elapsed)
             : hadStopped || Staleness > TimeSpan.Zero ? null
+            : mayLackProof && History.Judge(key, null, start, Simulation.Elapsed) is null ? null
             : $"{key} was not answered";
         History.Use(key, Simulation.Elapsed);
         if ((JudgesReads || JudgesRead(node, key)) && isPromised && (AreReadsPromised(node)) && wrong is not null)
         {
             Simulation.Trace.Errors.Add($"On {node.Name} at {start}: {wrong}");
         }
+    }
+
+    /// <summary>
+    /// No running owner has the key's complete slot, and a member that has ended is not declared dead yet. A read that finds nothing must
+    /// then fail, because that member may have the entry.
+    /// </summary>
+    private bool MayMissLackProof(SimulatedNode reader, string key)
+    {
+        var slot = Slot.Of(Encoding.UTF8.GetBytes(key));
+        return Nodes.Any(node => !node.IsRunning && Cluster.Find(reader, node) is { IsLive: true })
+            && !Simulation.RunningNodes.Any(node =>
+                CacheOf(node).Engine.Context.Routing.Current.RoleOf(slot) is SlotRole.Primary or SlotRole.Replica
+            );
     }
 
     private void CheckNearCopies(string key)
