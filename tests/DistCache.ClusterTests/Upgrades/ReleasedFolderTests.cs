@@ -6,8 +6,8 @@ using Microsoft.Extensions.Hosting;
 namespace DistCache.ClusterTests;
 
 /// <summary>
-/// A node in this process opens a copy of a folder that release 0.2 (commit 2fe90b5) or 0.3 (commit f6fb8c2) wrote. The writer was the only
-/// node of the cluster "shop", with its clock set to the first seconds of 2025:
+/// A node in this process opens a copy of a folder that release 0.2 (2fe90b5), 0.3 (f6fb8c2) or 0.4 (75b3ad72) wrote.
+/// The writer was the only node of the cluster "shop", with its clock set to the first seconds of 2025:
 /// <list type="number">
 /// <item>It wrote the keys that begin with "snapshot:", and called <see cref="DistCacheCluster.SaveAsync"/>.</item>
 /// <item>It wrote the same keys with "log:".</item>
@@ -18,6 +18,8 @@ namespace DistCache.ClusterTests;
 [TestFixture("FolderOfRelease02", "log")]
 [TestFixture("FolderOfRelease03", "snapshot")]
 [TestFixture("FolderOfRelease03", "log")]
+[TestFixture("FolderOfRelease04", "snapshot")]
+[TestFixture("FolderOfRelease04", "log")]
 internal sealed class ReleasedFolderTests(string folder, string file)
 {
     /// <summary>The sliding expiration, and the expiration of the objects. The keys "expired" had one hour.</summary>

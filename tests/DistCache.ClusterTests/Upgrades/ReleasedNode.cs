@@ -34,6 +34,7 @@ internal static class ReleasedNode
         ["0.1"] = "05dc9016b98a81305819d34c17690cdd1530c147",
         ["0.2"] = "2fe90b5fb84364a6a53da0606544dc0c39531487",
         ["0.3"] = "f6fb8c2029133b1d822c9ecef859e88fa5113931",
+        ["0.4"] = "75b3ad72b0526583f0039e546fe9d338e607a079",
     };
 
     private static readonly ConcurrentDictionary<string, Lazy<Task<string>>> Builds = new();

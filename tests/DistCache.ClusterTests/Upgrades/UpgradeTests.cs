@@ -12,6 +12,7 @@ namespace DistCache.ClusterTests;
 [TestFixture("0.1")]
 [TestFixture("0.2")]
 [TestFixture("0.3")]
+[TestFixture("0.4")]
 [Category("Processes")]
 [Parallelizable]
 internal sealed class UpgradeTests(string release) : ClusterTest

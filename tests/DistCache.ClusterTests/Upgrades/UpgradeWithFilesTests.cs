@@ -25,7 +25,10 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
     }
 
     [Test]
-    public async Task RollBack_ToAReleaseAndForwardAgain_KeepsEverything([Values("0.2", "0.3")] string release, [Values] bool isGraceful)
+    public async Task RollBack_ToAReleaseAndForwardAgain_KeepsEverything(
+        [Values("0.2", "0.3", "0.4")] string release,
+        [Values] bool isGraceful
+    )
     {
         var cluster = NewSavedCluster(3);
         await cluster.StartAllAsync();
@@ -45,7 +48,7 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
     }
 
     [Test]
-    public async Task MixedCluster_KilledAndStartedTogether_HasEverything([Values("0.2", "0.3")] string release)
+    public async Task MixedCluster_KilledAndStartedTogether_HasEverything([Values("0.2", "0.3", "0.4")] string release)
     {
         var cluster = NewSavedCluster(3, LongJoin);
         await StartMixedAsync(cluster, release);
