@@ -8,6 +8,8 @@ internal sealed class PeerJobs(DistCacheAdmin admin) : IJobs
     /// <summary>A member that is merely busy must not be reported as silent.</summary>
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(10);
 
+    private static readonly string[] WaitsOfRelease04 = ["are not loaded until", "may be in the saved files of"];
+
     public async Task<ClusterStatus> ReadStatusAsync(CancellationToken cancellationToken)
     {
         var report = await admin.ReadReportAsync(ReplyTimeout, cancellationToken);
@@ -52,6 +54,11 @@ internal sealed class PeerJobs(DistCacheAdmin admin) : IJobs
             return new(node, MayStop: false, $"These servers do not answer: {silent.Listed()}.");
         }
 
+        if (report.LiveServers().Select(FindWaitForFiles).OfType<string>().FirstOrDefault() is { } wait)
+        {
+            return new(node, MayStop: false, $"Saved files wait. {wait} If this lasts, follow docs/runbook-lost-node.md.");
+        }
+
         var answers = await Task.WhenAll(asked.Names().Select(name => admin.IsSafeToStopAsync(name, cancellationToken)));
         return answers.Contains(false)
             ? new(node, MayStop: false, ExplainRefusal(report))
@@ -73,6 +80,13 @@ internal sealed class PeerJobs(DistCacheAdmin admin) : IJobs
     }
 
     public void Dispose() => admin.Dispose();
+
+    /// <summary>A server of release 0.4 says that it may stop while files wait, and mentions the wait only in its health.</summary>
+    private static string? FindWaitForFiles(MemberReport server) =>
+        server is { Release: "0.4.0", Details.HealthDescription: var health }
+        && Array.Exists(WaitsOfRelease04, words => health.Contains(words, StringComparison.Ordinal))
+            ? health
+            : server.Details?.FileProblem;
 
     private static string ExplainRefusal(ClusterReport report)
     {

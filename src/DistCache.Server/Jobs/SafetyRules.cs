@@ -22,6 +22,7 @@ internal sealed class SafetyRules(ClusterReport report)
         ("no-majority-rule", static rules => rules.FindUnguardedLocks()),
         ("no-quorum", static rules => rules.FindStoppedLocks()),
         ("split", static rules => rules.CompareSlotMaps()),
+        ("cut-off", static rules => rules.FindCutOffServers()),
         ("no-answer", static rules => rules.FindSilentMembers()),
         ("too-old", static rules => rules.FindOldMembers()),
         ("not-healthy", static rules => rules.FindOtherTrouble()),
@@ -31,6 +32,15 @@ internal sealed class SafetyRules(ClusterReport report)
     private readonly MemberReport[] _servers = report.LiveServers();
 
     public static IEnumerable<string> Ids => Rules.Select(static rule => rule.Id);
+
+    /// <summary>One witness is enough, because a firewall can make a running server look ended to the others.</summary>
+    private string[] CutOffNames =>
+        [
+            .. _servers
+                .SelectMany(static node => node.Details?.CutOffServers ?? [])
+                .Union(report.Members.Where(static node => node.AnswersAlthoughDead).Names())
+                .Order(StringComparer.Ordinal),
+        ];
 
     public Finding[] Apply() => [.. from rule in Rules from finding in rule.Find(this) select finding with { Id = rule.Id }];
 
@@ -153,6 +163,21 @@ internal sealed class SafetyRules(ClusterReport report)
             "That is normal for some seconds after a start or a stop. If it lasts, check the seeds and the network between these groups."
         );
 
+    /// <summary>The larger side of a split shows no other trouble, because its members agree and have their majority.</summary>
+    private Finding[] FindCutOffServers() =>
+        CutOffNames is [_, ..] names
+            ?
+            [
+                new Finding(
+                    Id: "",
+                    names,
+                    "The server was declared dead, but it may only be cut off and still serve its own visitors.",
+                    "If it runs, follow docs/runbook-split.md. If it has ended, remove it from the source of seeds and wait, "
+                        + "or run \"distcache forget\" with its name."
+                ),
+            ]
+            : [];
+
     private IEnumerable<Finding> FindSilentMembers() =>
         [
             .. ByProblem(
@@ -166,7 +191,9 @@ internal sealed class SafetyRules(ClusterReport report)
                 "Give it the cluster name, the secret and the TLS settings of the members, or remove it from the seeds."
             )),
             .. About(
-                report.Members.Where(static node => node.Member is { State: MemberState.Dead, Role: ClusterRole.Server }),
+                report
+                    .Members.Where(static node => node.Member is { State: MemberState.Dead, Role: ClusterRole.Server })
+                    .ExceptBy(CutOffNames, static node => node.Member.NodeName),
                 "The server was declared dead.",
                 "Start it again, unless it has been replaced. If it still runs, check the network.",
                 Finding.Note

@@ -20,6 +20,7 @@ public sealed class DistCacheCluster
     private readonly StartGate _gate;
     private readonly MajorityRule _majority;
     private readonly SafeShutdownCheck _shutdownCheck;
+    private readonly RestartPart _restart;
     private readonly ClusterSave? _save;
     private readonly MessageBus _bus;
     private readonly MessageCalls _messages;
@@ -42,6 +43,7 @@ public sealed class DistCacheCluster
         _gate = gate;
         _majority = locks.Majority;
         _shutdownCheck = repair.ShutdownCheck;
+        _restart = restart;
         _save = restart.Save;
         _bus = messaging.Bus;
         _messages = messages;
@@ -67,11 +69,12 @@ public sealed class DistCacheCluster
     /// has another owner. The result is valid for the moment, and does not cover writes that only their primary has acknowledged.
     /// False if a member does not respond within <see cref="ReplicationOptions.Timeout"/>. Always true on a client.
     /// With <see cref="ReplicationOptions.MajorityLocks"/> it is also false until the voters have followed a change of the members.
+    /// With persistence it is also false while saved files wait for a missing member or are being loaded.
     /// </remarks>
     /// <param name="cancellationToken">Cancels the wait for the other members.</param>
     /// <exception cref="OperationCanceledException">The caller cancelled the check.</exception>
     public Task<bool> IsSafeToStopAsync(CancellationToken cancellationToken = default) =>
-        _majority.Describe() is { IsChanging: true } ? Task.FromResult(false) : _shutdownCheck.IsSafeAsync(cancellationToken);
+        _restart.FindWaitForFiles() is null ? IsSettledAsync(cancellationToken) : Task.FromResult(false);
 
     /// <summary>
     /// Tells the servers that the process of a dead server has ended for good. With <see cref="ReplicationOptions.MajorityLocks"/>,
@@ -272,6 +275,10 @@ public sealed class DistCacheCluster
         JoinAsync().Forget();
         return subscription;
     }
+
+    // The part of IsSafeToStopAsync that concerns the voters and the entries in memory.
+    internal Task<bool> IsSettledAsync(CancellationToken cancellationToken) =>
+        _majority.Describe() is { IsChanging: true } ? Task.FromResult(false) : _shutdownCheck.IsSafeAsync(cancellationToken);
 
     // The next three members are for the Redis port. ChannelListeners and MessageCalls describe them.
     internal IDisposable Listen(string prefix, Action<byte[], ClusterMessage> received) => _bus.Listen(prefix, received);

@@ -74,7 +74,8 @@ internal sealed class WarmStart(
     /// <summary>Why this serving node lacks saved entries, for the health check; null if it lacks none that matter.</summary>
     public string? Wait => WaitForOperator ?? loader.Problem;
 
-    private string? WaitForOperator =>
+    /// <summary>Which missing members keep this node from loading its files; null if none do.</summary>
+    public string? WaitForOperator =>
         loader.Decisions.FirstOrDefault(static decision => decision.Action == LoadAction.WaitForOperator).Reason is { } reason
             ? $"The saved entries of this node are not loaded until {reason}."
             : null;

@@ -10,7 +10,7 @@ internal sealed class EmbeddedClusterTests : ServerTest
     [Test]
     public async Task Check_OfACarelessCluster_NamesEachNodeAndLeavesNoTrace()
     {
-        await using var cluster = CreateCluster("--DistCache:Cluster:Zone=east");
+        await using var cluster = CreateCluster(2, "--DistCache:Cluster:Zone=east");
         await Task.WhenAll(
             cluster.StartAsync(
                 0,
@@ -58,6 +58,7 @@ internal sealed class EmbeddedClusterTests : ServerTest
     {
         Variables["DistCache__Cluster__SharedSecret"] = Secret;
         await using var cluster = CreateCluster(
+            2,
             $"--DistCache:Cluster:SharedSecret={Secret}",
             $"--DistCache:Persistence:Folder={Path.Combine(Folder, Cluster.Self)}"
         );
@@ -77,11 +78,34 @@ internal sealed class EmbeddedClusterTests : ServerTest
         Assert.That((await cluster[0].ViewAsync()).Members, Has.Exactly(2).Items);
     }
 
+    /// <summary>A node of release 0.4 says that it may stop, so the tool must find the wait in that node's health.</summary>
+    [Test]
+    public async Task MayStop_WhileSavedFilesWait_SaysNoAndNamesTheMissingMember([Values(null, "0.4")] string? release)
+    {
+        var program = release is null ? null : await ReleasedNode.GetProgramAsync(release);
+        await using var cluster = CreateCluster(3, $"--DistCache:Persistence:Folder={Path.Combine(Folder, Cluster.Self)}");
+        await Task.WhenAll(cluster.StartAsync(0, program), cluster.StartAsync(1, program));
+        await cluster.WaitUntilAgreedAsync();
+        await cluster[0].SetAsync("greeting", "hello");
+        await cluster[0].SaveClusterAsync();
+        await cluster.KillAllAsync();
+
+        await Task.WhenAll(cluster.StartAsync(0, program), cluster.StartAsync(2, program));
+        await cluster.WaitUntilAgreedAsync();
+        var answer = await RunForJsonAsync($"may-stop {Peers} --node node-3 --wait 3s", exitCode: 3);
+        Assert.That((string?)answer["reason"], Does.StartWith("Saved files wait").And.Contain("node-2"));
+
+        await cluster.StartAsync(1, program);
+        await RunAsync($"may-stop {Peers} --wait 5m");
+        Assert.That(await cluster[2].GetAsync("greeting"), Is.EqualTo("hello"));
+        Assert.That(await CheckAsync(Peers), Has.None.Match("too-old|no-answer|cut-off"));
+    }
+
     /// <summary>Also writes the settings of the first node, whose port and folder the tool must leave alone.</summary>
-    private Cluster CreateCluster(params string[] settings)
+    private Cluster CreateCluster(int count, params string[] settings)
     {
         var cluster = new Cluster(
-            2,
+            count,
             NodeHost.ConsoleRole,
             network: null,
             [ClusterTest.PatientCalls, "--DistCache:Cluster:Profile=Lan", "--DistCache:Cluster:Name=distcache", .. settings]

@@ -1,4 +1,6 @@
 using System.Net;
+using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 
 namespace DistCache.ClusterTests;
 
@@ -42,6 +44,50 @@ internal sealed class StrictServerTests : ServerTest
         );
     }
 
+    /// <summary>A paused process neither answers nor refuses, like a server behind a partition.</summary>
+    [Test]
+    [Platform(ClusterTest.Unix)]
+    public async Task Check_OnTheLargerSide_FailsUntilTheSilentServerReturnsOrHasEnded([Values] bool returns)
+    {
+        var servers = await ServeSettledAsync("a", "b", "c");
+        var ways = new[] { $"--seeds {servers[0].Peer} {Strict}", $"{servers[0].Url}" };
+
+        servers[2].Process.Pause();
+        await WaitForCheckAsync(servers[0], "unsafe cut-off c");
+        foreach (var way in ways)
+        {
+            Assert.That(await CheckAsync(way), Has.One.StartWith("unsafe cut-off c:").And.None.Contain("note no-answer"));
+        }
+
+        Action end = returns ? servers[2].Process.Continue : servers[2].Process.Kill;
+        end();
+        await WaitForCheckAsync(servers[0], "");
+        await RunAsync($"may-stop {ways[0]} --wait 5m");
+        Assert.That(await CheckAsync(ways[0], exitCode: 0), Has.Exactly(returns ? 0 : 1).StartWith("note no-answer c:"));
+    }
+
+    [Test]
+    [Platform(ClusterTest.Unix)]
+    public async Task Metric_ShowsALostMajority_UntilTheSilentServerReturns()
+    {
+        var servers = await ServeSettledAsync("a", "b");
+        await WaitForMetricAsync(0);
+
+        // The first server breaks a tie, so the second one has no majority without it.
+        servers[0].Process.Pause();
+        await WaitForMetricAsync(1);
+
+        servers[0].Process.Continue();
+        await WaitForMetricAsync(0);
+
+        Task WaitForMetricAsync(int value) =>
+            Wait.UntilAsync(
+                async () =>
+                    Regex.IsMatch((await servers[1].GetAsync("metrics")).Text, $"\ndistcache_majority_lost{{.*node=\"b\".*}} {value}\\b"),
+                $"the metric is {value}"
+            );
+    }
+
     [Test]
     public async Task Node_ThatCannotServe_IsNotReadyUntilItCan()
     {
@@ -65,5 +111,34 @@ internal sealed class StrictServerTests : ServerTest
         var result = await AssertFailsAsync($"serve {Strict} --json", "Strict refuses.*DistCache_Memory_SizeLimit.*two underscores");
         Assert.That(result.Errors, Does.Not.Contain("SERVICE_HOST"));
         Assert.That(result.Output, Does.StartWith("{"));
+    }
+
+    private async Task<ServerProcess[]> ServeSettledAsync(params string[] names)
+    {
+        WriteFile("peer", DistCacheSecrets.Create());
+        Variables["DistCache__Cluster__Profile"] = "Fast";
+        var first = await ServeAsync($"{Strict} --node-name {names[0]}");
+        ServerProcess[] servers =
+        [
+            first,
+            .. await Task.WhenAll(names[1..].Select(name => ServeAsync($"{Strict} --node-name {name} --seeds {first.Peer}"))),
+        ];
+        await Task.WhenAll(servers.Select(server => server.WaitForOwnersAsync(names.Length)));
+        await RunAsync($"may-stop --seeds {first.Peer} {Strict} --wait 5m");
+        return servers;
+    }
+
+    /// <summary>Waits until the server's route has exactly these unsafe findings.</summary>
+    private static Task WaitForCheckAsync(ServerProcess server, string expected)
+    {
+        return Wait.UntilAsync(async () => await ReadAsync() == expected, $"the findings \"{expected}\"", Cluster.AgreeTimeout, ReadAsync);
+
+        async Task<string> ReadAsync() =>
+            string.Join(
+                "; ",
+                from found in JsonNode.Parse((await server.GetAsync("check")).Text)!["findings"]!.AsArray()
+                where (string?)found["level"] == "unsafe"
+                select $"unsafe {found["id"]} {string.Join(',', found["nodes"]!.AsArray())}"
+            );
     }
 }

@@ -44,6 +44,28 @@ internal sealed class MissingMemberTests : FolderTest
     }
 
     [Test]
+    [Category("Slow")]
+    public async Task IsSafeToStop_WhileFilesWait_IsFalseOnEachNode_UntilTheyAreLoaded()
+    {
+        await CrashWithKeysAsync();
+        var first = await StartFirstAsync();
+        var fresh = await Build("fresh", Impatient, first).StartAsync();
+        await Wait.UntilAsync(async () => await HasCopiesAsync(first) && await HasCopiesAsync(fresh), describe: first.DescribeAsync);
+
+        Assert.That(await Task.WhenAll(first.Cluster.IsSafeToStopAsync(Token), fresh.Cluster.IsSafeToStopAsync(Token)), Is.All.False);
+
+        var second = await Build("second", seed: first).StartAsync();
+        foreach (var app in new[] { first, fresh, second })
+        {
+            await Wait.UntilAsync(() => app.Cluster.IsSafeToStopAsync(Token), describe: app.DescribeAsync);
+        }
+
+        Assert.That(await fresh.ReadAsync(Keys), Is.EqualTo(Keys));
+
+        static Task<bool> HasCopiesAsync(App app) => app.Engine.Repair.ShutdownCheck.IsSafeAsync(Token);
+    }
+
+    [Test]
     public async Task Writes_WhileAMemberIsMissing_WinOverTheFiles_AndTheRestIsBackWhenItIsReady()
     {
         await CrashWithKeysAsync();

@@ -58,6 +58,9 @@ internal sealed class RestartPart
     /// <summary>Knows which saved files exist in the cluster. Nodes without a folder keep it too.</summary>
     public RosterKeeper Roster { get; }
 
+    /// <summary>Why saved files of this node or of another member are not loaded yet; null if no files wait.</summary>
+    public string? FindWaitForFiles() => _routingManager.Current.IsClient ? null : WarmStart?.WaitForOperator ?? Roster.Wait;
+
     public void AddRoutes(RequestRouter router, RequestGuards guards)
     {
         router.Add<SaveRequest>((_, save) => OwnSave?.Handle(save) ?? ClusterSave.NoFolder);

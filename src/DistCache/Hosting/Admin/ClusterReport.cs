@@ -32,6 +32,9 @@ public sealed class MemberReport
     /// <summary>Why a live member has not answered; null if it has answered or is gone.</summary>
     public string? Problem { get; internal init; }
 
+    /// <summary>The members have declared this server dead, but its process has answered. So it is cut off from them.</summary>
+    public bool AnswersAlthoughDead { get; internal init; }
+
     /// <summary>The release of its library, such as <c>0.5.0</c>.</summary>
     public string? Release { get; internal init; }
 

@@ -52,6 +52,17 @@ public sealed class MemberDetails
     [JsonInclude]
     public string? LockProblem { get; internal set; }
 
+    /// <summary>Why saved files of the cluster are not loaded yet; null if no files wait, or if the member runs release 0.4.</summary>
+    [JsonInclude]
+    public string? FileProblem { get; internal set; }
+
+    /// <summary>
+    /// The names of the servers that it has declared dead, but that may only be cut off, because nothing shows that their processes have
+    /// ended. Null if the member runs release 0.4.
+    /// </summary>
+    [JsonInclude]
+    public IReadOnlyList<string>? CutOffServers { get; internal set; }
+
     /// <summary>
     /// The values in effect of the settings on which members should agree, by names such as <c>Replication.WriteAck</c>.
     /// </summary>

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using DistCache.Engine;
 using DistCache.Protocol;
+using DistCache.Routing;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace DistCache.Hosting;
@@ -13,7 +14,9 @@ internal sealed class OwnDetails(
     ITopology topology,
     Admission? admission,
     Func<IHealthCheck> createCheck,
-    Func<string?> findLockProblem
+    LockPart locks,
+    RestartPart restart,
+    AbsentMembers absent
 )
 {
     public async Task<MemberDetails> ReadAsync()
@@ -37,7 +40,9 @@ internal sealed class OwnDetails(
             SentWays = security.SentWays,
             AcceptedWays = security.AcceptedWays,
             UnfinishedChange = security.UnfinishedChange,
-            LockProblem = findLockProblem(),
+            LockProblem = locks.Majority.Describe()?.Problem,
+            FileProblem = restart.FindWaitForFiles(),
+            CutOffServers = [.. absent.FindUnexplained().Select(static server => server.Identity.Name.ToString())],
             Settings = SettingsOfAll()
                 .Concat(view.Self.IsClient ? [] : SettingsOfServers())
                 .ToDictionary(

@@ -7,10 +7,13 @@ using DistCache.Protocol;
 
 namespace DistCache.Hosting;
 
-/// <summary>Asks all live members for their status and their details.</summary>
+/// <summary>Asks all live members for their status and their details, and the dead servers whether they still run.</summary>
 internal sealed class ReportReader(AdminLink link, string clusterName)
 {
     private const string Unreadable = "Its answer has an unknown form.";
+
+    /// <summary>The address of a crashed machine never answers, and delays each report by this time.</summary>
+    private static readonly TimeSpan DeadServerTimeout = TimeSpan.FromSeconds(2);
 
     public async Task<ClusterReport> ReadAsync(MemberList list, TimeSpan timeout, CancellationToken cancellationToken)
     {
@@ -30,7 +33,12 @@ internal sealed class ReportReader(AdminLink link, string clusterName)
         var shown = ClusterMember.Of(member, slotMap, link.IsSelf(member));
         if (!member.IsLive)
         {
-            return new MemberReport(shown);
+            return new MemberReport(shown)
+            {
+                AnswersAlthoughDead =
+                    member is { State: MemberState.Dead, IsClient: false }
+                    && await StillRunsAsync(member, timeout, cancellationToken).ConfigureAwait(false),
+            };
         }
 
         var reply = await link.SendAsync(member, new StatusRequest(EventsAfter: null), timeout, cancellationToken).ConfigureAwait(false);
@@ -56,6 +64,14 @@ internal sealed class ReportReader(AdminLink link, string clusterName)
             ImportingSlots = status.ImportingSlots,
             Details = details,
         };
+    }
+
+    /// <summary>An empty exchange changes nothing, and names its receiver first. Another node may have the address by now.</summary>
+    private async Task<bool> StillRunsAsync(Member dead, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        var limit = timeout < DeadServerTimeout ? timeout : DeadServerTimeout;
+        var reply = await link.SendAsync(dead, new ExchangeRequest([]), limit, cancellationToken).ConfigureAwait(false);
+        return reply is ExchangeReply { Members: [var answering, ..] } && answering.Identity == dead.Record.Identity;
     }
 
     private static string ProblemOf(PeerReply reply) => reply is PeerFault fault ? $"{fault.Reason.TrimEnd('.')}." : Unreadable;

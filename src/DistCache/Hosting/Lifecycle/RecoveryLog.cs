@@ -77,7 +77,7 @@ internal sealed class RecoveryLog(NodeContext context, EngineStateMachine state,
         }
 
         // With one owner for each slot there is nothing to copy, and a stop is never safe.
-        if (CopiesOf(routing) == 1 || await cluster.IsSafeToStopAsync(context.Tasks.Stopping).ConfigureAwait(false))
+        if (CopiesOf(routing) == 1 || await cluster.IsSettledAsync(context.Tasks.Stopping).ConfigureAwait(false))
         {
             Report(routing);
         }

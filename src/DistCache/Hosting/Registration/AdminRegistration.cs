@@ -16,7 +16,9 @@ internal static class AdminRegistration
             engine.Topology,
             node.Admission,
             () => DistCacheHealthChecksBuilderExtensions.CreateCheck(services),
-            () => engine.Locks.Majority.Describe()?.Problem
+            engine.Locks,
+            engine.Restart,
+            engine.Context.Routing.Absent
         );
         var snapshots = engine is { Restart: { OwnSave: { } save, DiskLog: { } log }, Seams.Disk: { } disk }
             ? new SnapshotSource(save, log, disk, engine.Seams.Time, engine.Context.Tasks.Stopping)

@@ -71,6 +71,12 @@ internal sealed class RosterKeeper(
                 + $"{RosterView.NamesOf(view.Unloaded)}."
             : null;
 
+    /// <summary>Why saved entries of any member are not back yet; null if the cluster waits for none.</summary>
+    public string? Wait =>
+        _view is not { HasEntriesToLoad: true } view ? Refusal
+        : RosterView.NamesOf(view.Awaited) is { Length: > 0 } names ? $"These members are not back with their files: {names}."
+        : "A member is loading its saved entries.";
+
     /// <summary>The id of this run's file set. It is drawn at its first use, so a cluster without folders uses no randomness.</summary>
     private ulong Set
     {

@@ -40,6 +40,12 @@ internal sealed record RosterView(IReadOnlyList<RosterEntry> Entries, ulong Hori
     /// <summary>Whether some entry may exist only in unloaded sets.</summary>
     public bool MayLackEntries => IsComplete ? MayHaveAllCopies(Unloaded) : Unloaded.Any();
 
+    /// <summary>Whether a live member has saved entries that it is about to load, or that may be the only copies.</summary>
+    public bool HasEntriesToLoad =>
+        Found.Any(found =>
+            found.Highest > 0 && (found.Stage is LoadStage.Due or LoadStage.Reading || (found.Stage == LoadStage.Held && MayLackEntries))
+        );
+
     /// <summary>Whether these sets may have all copies of an entry.</summary>
     public static bool MayHaveAllCopies(IEnumerable<RosterEntry> sets) =>
         sets.ToArray() is { Length: > 0 } all

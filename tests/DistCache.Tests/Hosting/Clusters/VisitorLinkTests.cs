@@ -11,11 +11,33 @@ internal sealed class VisitorLinkTests
     [TestCase(500, 500, "a b")]
     public async Task SlotMap_HasTheSettledServers_OrAllThatStartedTogether(int firstWaits, int secondWaits, string owners)
     {
-        var link = new VisitorLink(["127.0.0.1:1"], new Seed([Server("a", firstWaits), Server("b", secondWaits)]));
+        var link = new VisitorLink(
+            ["127.0.0.1:1"],
+            new Network(_ => new ExchangeReply([Server("a", firstWaits), Server("b", secondWaits)]))
+        );
 
         var list = await link.ListAsync(CancellationToken.None);
 
         Assert.That(list.SlotMap?.Nodes.Select(node => node.Name.ToString()), Is.EqualTo(owners.Split(' ')));
+    }
+
+    [TestCase("b", true)]
+    [TestCase("stranger", false)]
+    [TestCase(null, false)]
+    public async Task Report_OfAServerThatIsDeadForTheSeeds_SaysWhetherItAnswersItself(string? answering, bool answers)
+    {
+        var (a, b) = (Server("a", 0), Server("b", 0));
+        var network = new Network(to =>
+            to != b.Address ? new ExchangeReply([a, b with { State = MemberState.Dead }])
+            : answering is null ? new PeerFault(FaultKind.Failed, "It is silent.")
+            : new ExchangeReply([Server(answering, 0), a with { State = MemberState.Dead }])
+        );
+        var link = new VisitorLink(["127.0.0.1:1"], network);
+        var list = await link.ListAsync(CancellationToken.None);
+
+        var report = await new ReportReader(link, "shop").ReadAsync(list, Patience.Time, CancellationToken.None);
+
+        Assert.That(report.Members.Select(static member => member.AnswersAlthoughDead), Is.EqualTo([false, answers]));
     }
 
     private static MemberRecord Server(string name, int unsettledMilliseconds) =>
@@ -24,7 +46,7 @@ internal sealed class VisitorLinkTests
             UnsettledMilliseconds = unsettledMilliseconds,
         };
 
-    private sealed class Seed(MemberRecord[] members) : IPeerTransport
+    private sealed class Network(Func<PeerAddress, PeerReply> answer) : IPeerTransport
     {
         public event Action<PeerAddress>? Broken
         {
@@ -33,6 +55,6 @@ internal sealed class VisitorLinkTests
         }
 
         public ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken) =>
-            new(new ExchangeReply(members));
+            new(answer(to));
     }
 }
