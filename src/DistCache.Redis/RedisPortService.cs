@@ -16,6 +16,7 @@ internal sealed partial class RedisPortService(
     RedisPortSettings? settings
 ) : IHostedLifecycleService, IAsyncDisposable
 {
+    private readonly CancellationTokenSource _closing = new();
     private RedisPort? _port;
 
     /// <summary>The open port; 0 before the start.</summary>
@@ -66,6 +67,7 @@ internal sealed partial class RedisPortService(
             }
         }
 
+        certificate?.Watch(_closing.Token);
         var isEncrypted = certificate is not null || options.Certificate is not null;
         LogOpen(node.Logger, new PeerAddress(listen.Host, _port.Port), isEncrypted ? "with TLS" : "without TLS");
     }
@@ -82,6 +84,7 @@ internal sealed partial class RedisPortService(
     {
         if (Interlocked.Exchange(ref _port, null) is { } port)
         {
+            await _closing.CancelAsync().ConfigureAwait(false);
             await port.DisposeAsync().ConfigureAwait(false);
         }
     }

@@ -63,6 +63,9 @@ public sealed class DistCacheOptions
     // Why Cluster.Listen is null, where the log must tell the causes apart.
     internal LocalCause? LocalCause { get; set; }
 
+    // The node is strict, and runs neither in a test nor in the environment Development.
+    internal bool IsDeployed { get; set; }
+
     // The application has a HybridCache, whose objects need a part of the memory budget.
     internal bool HasHybridCache { get; set; }
 

@@ -89,6 +89,19 @@ internal sealed class PortConfigurationTests : IDisposable
     }
 
     [Test]
+    [Category("Slow")]
+    public async Task Certificate_ThatBreaks_IsWarnedOfWithoutAConnection_AndThePreviousOneStays(CancellationToken token)
+    {
+        WritePem("CN=first");
+        await using var nodes = await StartAsync("Listen=127.0.0.1:0", $"CertificatePath={CertificateFile}", $"KeyPath={KeyFile}");
+
+        File.Delete(KeyFile);
+
+        await Wait.UntilAsync(() => nodes.NodeOf(0).Events.ReadAfter(0).Last.Any(static line => line.Id == 521));
+        Assert.That(await PingOverTlsAsync(nodes.PortOf(0), token), Is.EqualTo("CN=first"));
+    }
+
+    [Test]
     public async Task Certificate_InAPfxFile_NeedsItsPassword(CancellationToken token)
     {
         using var certificate = Create("CN=packed");

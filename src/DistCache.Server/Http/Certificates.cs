@@ -1,33 +1,30 @@
+using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using DistCache.Server.Settings;
-using Microsoft.AspNetCore.Server.Kestrel.Https;
 
 namespace DistCache.Server.Http;
 
 /// <summary>Reads the certificates for both ends of an HTTPS connection.</summary>
 internal static class Certificates
 {
-    /// <summary>The server's certificate and its intermediate certificates; null for plain HTTP.</summary>
-    public static HttpsConnectionAdapterOptions? ReadServer(HttpSettings settings)
-    {
-        if (settings.CertificatePath is not { } path)
-        {
-            return null;
-        }
+    private const string ServerUsage = "1.3.6.1.5.5.7.3.1";
 
+    /// <summary>The server's certificate and its intermediate certificates.</summary>
+    public static SslStreamCertificateContext ReadServer(string path, HttpSettings settings)
+    {
         try
         {
             var chain = new X509Certificate2Collection();
             chain.ImportFromPemFile(path);
             if (chain.Count > 0 || settings.KeyPath is not null)
             {
-                return new() { ServerCertificate = ReadPem(path, settings), ServerCertificateChain = chain };
+                return ForServer(ReadPem(path, settings), chain);
             }
 
             chain = X509CertificateLoader.LoadPkcs12CollectionFromFile(path, settings.CertificatePassword);
             var own = chain.FirstOrDefault(static found => found.HasPrivateKey) ?? throw new CryptographicException("It has no key.");
-            return new() { ServerCertificate = own, ServerCertificateChain = chain };
+            return ForServer(own, chain);
         }
         catch (Exception exception)
             when (exception is CryptographicException or IOException or UnauthorizedAccessException or ArgumentException)
@@ -55,6 +52,11 @@ internal static class Certificates
 
         return policy.CustomTrustStore.Count > 0 ? policy : throw new CommandException(problem);
     }
+
+    private static SslStreamCertificateContext ForServer(X509Certificate2 own, X509Certificate2Collection chain) =>
+        own.Extensions.OfType<X509EnhancedKeyUsageExtension>().All(static extension => extension.EnhancedKeyUsages[ServerUsage] is not null)
+            ? SslStreamCertificateContext.Create(own, chain, offline: true)
+            : throw new CryptographicException("Its extended key usage does not include server authentication.");
 
     private static X509Certificate2 ReadPem(string path, HttpSettings settings)
     {

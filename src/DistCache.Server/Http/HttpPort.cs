@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
 using DistCache.Guarding;
 using DistCache.Redis;
@@ -16,6 +17,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
@@ -52,20 +54,23 @@ internal sealed class HttpPort(ListenAddress listen, HttpSettings settings)
     {
         kestrel.AddServerHeader = false;
         kestrel.Limits.MaxConcurrentConnections = MaximumConnections;
-        var https = Certificates.ReadServer(settings);
+        var certificate = kestrel.ApplicationServices.GetService<HttpsCertificate>();
         foreach (var endPoint in ChooseEndPoints())
         {
             kestrel.Listen(endPoint, options =>
             {
                 options.Protocols = HttpProtocols.Http1;
                 options.Use(next => connection => AbortAtStopAsync(connection, next));
-                if (https is not null)
+                if (certificate is not null)
                 {
-                    options.UseHttps(https);
+                    options.UseHttps(new TlsHandshakeCallbackOptions { OnConnection = _ => new(OptionsFor(certificate)) });
                 }
             });
         }
     }
+
+    private static SslServerAuthenticationOptions OptionsFor(HttpsCertificate certificate) =>
+        new() { ServerCertificateContext = certificate.Current };
 
     private EndPoint[] ChooseEndPoints()
     {
@@ -93,10 +98,15 @@ internal sealed class HttpPort(ListenAddress listen, HttpSettings settings)
         }
     }
 
-    private static void AddServices(IServiceCollection services)
+    private void AddServices(IServiceCollection services)
     {
         services.AddRoutingCore().AddAuthorization().AddHealthChecks().AddDistCache();
         services.AddSingleton<PeerJobs>().AddSingleton<JobRoutes>().AddSingleton<MetricsRoute>();
+        if (settings.CertificatePath is { } path)
+        {
+            services.AddSingleton(provider => new HttpsCertificate(path, settings, Log.CreateLogger(provider)));
+            services.AddHostedService(static provider => provider.GetRequiredService<HttpsCertificate>());
+        }
     }
 
     private void AddPipeline(IApplicationBuilder app)

@@ -39,4 +39,14 @@ internal static partial class Log
 
     [LoggerMessage(956, LogLevel.Information, "Disk tier: {Mebibytes:0.#} MiB in {Folder}")]
     public static partial void TierConfigured(ILogger logger, double mebibytes, string folder);
+
+    [LoggerMessage(
+        957,
+        LogLevel.Information,
+        "The certificate of the HTTP port was renewed. New connections use {Thumbprint}, valid until {NotAfter:u}."
+    )]
+    public static partial void HttpsCertificateRenewed(ILogger logger, string thumbprint, DateTime notAfter);
+
+    [LoggerMessage(958, LogLevel.Warning, "The certificate of the HTTP port cannot be renewed. The previous one stays in use. {Problem}")]
+    public static partial void HttpsCertificateNotRenewed(ILogger logger, string problem);
 }

@@ -358,6 +358,18 @@ internal static class Metrics
             "{member}",
             "Members of the cluster as the node sees them, by state."
         ),
+        Meter.CreateObservableUpDownCounter(
+            "distcache.majority.lost",
+            static () => Nodes.MeasureLostMajorities(),
+            "{server}",
+            "1 while the server sees no majority of the voters, and therefore refuses renewing locks. Otherwise 0."
+        ),
+        Meter.CreateObservableUpDownCounter(
+            "distcache.singleton.running",
+            static () => Nodes.MeasureSingletons(),
+            "{instance}",
+            "1 while the cluster singleton runs on the node, otherwise 0. The sum over all nodes should be 1."
+        ),
         TierGauge("distcache.tier.entries", "{entry}", "Entries whose values are in the disk tier.", static tier => tier.Entries),
         TierGauge("distcache.tier.used", "By", "The size of the disk tier's files.", static tier => tier.FileBytes),
         TierGauge("distcache.tier.live", "By", "The part of the files that holds current values.", static tier => tier.ValueBytes),

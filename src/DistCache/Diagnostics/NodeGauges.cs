@@ -29,7 +29,14 @@ internal sealed record NodeStatistics(
     long ProtectedBytes,
     long ProtectedLimitBytes,
     TierStatistics? Tier
-);
+)
+{
+    /// <summary>Whether this server sees no majority of the voters; null on a client, and without the majority rule.</summary>
+    public bool? LacksMajority { get; init; }
+
+    /// <summary>The cluster singletons that the node competes for, and whether each runs on it.</summary>
+    public IReadOnlyList<(string Name, bool IsRunning)> Singletons { get; init; } = [];
+}
 
 /// <summary>
 /// The nodes of this process that the gauges read. The references are weak, so that a service provider that is never disposed can be
@@ -62,6 +69,17 @@ internal sealed class NodeGauges
                         new KeyValuePair<string, object?>("state", state.ToString())
                     ))
             );
+
+    public IEnumerable<Measurement<long>> MeasureLostMajorities() =>
+        from reading in ReadAll()
+        where reading.LacksMajority is not null
+        select new Measurement<long>(reading.LacksMajority == true ? 1 : 0, NodeTag(reading));
+
+    /// <summary>A node that waits for its turn reports 0, so that a singleton which runs nowhere still has a sum to alert on.</summary>
+    public IEnumerable<Measurement<long>> MeasureSingletons() =>
+        from reading in ReadAll()
+        from singleton in reading.Singletons
+        select new Measurement<long>(singleton.IsRunning ? 1 : 0, NodeTag(reading), new("singleton", singleton.Name));
 
     private IEnumerable<NodeStatistics> ReadAll() => _nodes.Select(static node => node.Value()).OfType<NodeStatistics>();
 

@@ -109,6 +109,21 @@ internal sealed class ServerAccessTests : ServerTest
         await AssertFailsAsync($"status {server.Url}", "TLS with https.* failed.*--authority");
     }
 
+    [Test]
+    public async Task HttpsCertificate_IsRenewedWithoutARestart_UnlessTheNewFileIsBroken()
+    {
+        WriteCertificate();
+        var server = await ServeAsync("--set Http:CertificatePath=both.pem");
+
+        WriteFile("both.pem", "no certificate");
+        Assert.That(await server.Process.ReadAfterAsync("[958] "), Does.Contain("Http:CertificatePath").And.Contain("Give a PEM"));
+        Assert.That(await RunAsync($"status {server.Url} --authority certificate.pem"), Does.Contain("Healthy"));
+
+        WriteCertificate();
+        await server.Process.ReadAfterAsync("[957] ");
+        Assert.That(await RunAsync($"status {server.Url} --authority certificate.pem"), Does.Contain("Healthy"));
+    }
+
     private void WriteCertificate()
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);

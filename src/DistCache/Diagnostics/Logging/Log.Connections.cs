@@ -69,4 +69,12 @@ internal static partial class Log
 
     [LoggerMessage(523, LogLevel.Warning, "{Change}")]
     public static partial void SecurityChangeUnfinished(ILogger logger, string change);
+
+    [LoggerMessage(
+        524,
+        LogLevel.Warning,
+        "The TLS certificates of this node have changed, and a peer with the same settings would now refuse this node: {Flaw} "
+            + "Open connections stay, but new ones may fail. Correct the certificates, or put the previous ones back."
+    )]
+    public static partial void CertificateNotTrusted(ILogger logger, string flaw);
 }

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Diagnostics;
 
-// The events from 130 to 133: strict nodes without a cluster, and readiness.
+// The events from 130 to 135: strict nodes without a cluster, and readiness.
 internal static partial class Log
 {
     [LoggerMessage(
@@ -26,4 +26,16 @@ internal static partial class Log
 
     [LoggerMessage(EventId = 133, Message = "This instance is ready.")]
     public static partial void Ready(ILogger logger, LogLevel level);
+
+    [LoggerMessage(
+        134,
+        LogLevel.Warning,
+        "This instance has met no other instance, and its loopback address {Address} cannot be reached from another container or machine. "
+            + "So it shares no entry, lock or limit with them. Cluster.Listen is \"{Listen}\": set it to an address such as 0.0.0.0:7600, "
+            + "and let Cluster.Seeds name the other instances. If all instances are processes of this machine, nothing is wrong."
+    )]
+    public static partial void AloneOnLoopback(ILogger logger, string address, string listen);
+
+    [LoggerMessage(135, LogLevel.Information, "This instance has met another instance over its loopback address, and is no longer alone.")]
+    public static partial void MetOthersOnLoopback(ILogger logger);
 }

@@ -26,6 +26,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private readonly TimeProvider _time;
     private readonly TurnQueue _stops = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly PeerTransport _transport;
+    private readonly TlsCredentials? _certificates;
     private readonly ReleaseGate _releases;
     private readonly SeedHashes _seedHashes;
     private readonly OperationRecorder _operations;
@@ -68,6 +69,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         var settings = SettingsOfTransport(application ?? Assembly.GetEntryAssembly()?.GetName().Name ?? "");
         PeerTransport CreateTransport() => new(settings, () => Engine!.Membership.Identity, clock, this, time, Logger);
         _transport = CreateTransport();
+        _certificates = settings.Security.Certificates;
         var seams = new EngineSeams(NodeMembership.Alone(Options, time), _transport, clock, time, Random.Shared, Logger)
         {
             MayHavePeers = HasPort,
@@ -108,7 +110,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
         // The name is the tag of each gauge, and a node that is named after its address has no name until its port is open.
         var isNamed = !HasPort || Options.Cluster.NodeName is not null;
-        Metrics.Nodes.Add(this, () => isNamed || Engine.Membership.Current is not null ? Engine.Topology.ReadStatistics() : null);
+        Metrics.Nodes.Add(this, () => isNamed || Engine.Membership.Current is not null ? ReadStatistics() : null);
     }
 
     /// <summary>Only the registrations use the engine, to pass its parts to the services that they create.</summary>
@@ -167,6 +169,8 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
         await Engine.Lifecycle.StartAsync(CreateMembershipAsync, cancellationToken).ConfigureAwait(false);
         LogStart(bound);
+        new LoopbackWatch(Engine.Context, Options).Start();
+        _certificates?.Watch(Engine.Context.Tasks.Stopping);
         if (cluster.Role == ClusterRole.Client)
         {
             new ClientLog(Engine.Context, Engine.Membership, Engine.Lifecycle.State).Start();
@@ -256,6 +260,13 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     /// <summary>True if other machines may reach the port and clients need not authenticate.</summary>
     internal static bool IsOpen(DistCacheOptions options, PeerAddress bound) =>
         !AdvertisedAddress.IsLoopback(bound) && new PeerSecurity(options).IsOpen;
+
+    private NodeStatistics ReadStatistics() =>
+        Engine.Topology.ReadStatistics() with
+        {
+            LacksMajority = Options.Cluster.Role == ClusterRole.Client ? null : Engine.Locks.Majority.Describe()?.LacksMajority,
+            Singletons = [.. Caches.Singletons.Select(static runner => (runner.Registration.Name, runner.Term is not null))],
+        };
 
     /// <summary>The one line of a normal start. It has all that an operator needs if the node has not found the other nodes.</summary>
     private void LogStart(PeerAddress bound)

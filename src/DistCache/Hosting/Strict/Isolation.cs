@@ -69,9 +69,10 @@ internal sealed class Isolation(IServiceCollection registrations, IServiceProvid
             options.Replaced.Clear();
         }
 
+        options.IsDeployed = !isTest && !isDevelopment;
         if (cluster.Listen is null)
         {
-            options.LocalCause ??= isTest || isDevelopment ? null : LocalCause.NoListen;
+            options.LocalCause ??= options.IsDeployed ? LocalCause.NoListen : null;
         }
         else if (ReachesOtherMachines(cluster) && (isTest || (isDevelopment && !HasCredentials(options))))
         {

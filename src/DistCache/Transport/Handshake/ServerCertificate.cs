@@ -23,4 +23,7 @@ internal sealed class ServerCertificate
 
     /// <summary>The certificate for the next handshake.</summary>
     public SslStreamCertificateContext Current => _credentials.Current().Certificate;
+
+    /// <inheritdoc cref="TlsCredentials.Watch"/>
+    public void Watch(CancellationToken stopping) => _credentials.Watch(stopping);
 }

@@ -1,4 +1,5 @@
 using System.Net.Security;
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
 namespace DistCache.Transport;
@@ -16,6 +17,9 @@ internal sealed record TlsIdentity(
     Func<X509Certificate?, X509Chain?, SslPolicyErrors, string?> FindFlaw
 )
 {
+    private const string ServerUsage = "1.3.6.1.5.5.7.3.1";
+    private const string ClientUsage = "1.3.6.1.5.5.7.3.2";
+
     /// <summary>The peer must have the same key.</summary>
     public static TlsIdentity Of(DerivedIdentity identity) =>
         new(identity.Certificate, TrustNobody(), (shown, _, _) => identity.Matches(shown) ? null : DescribeOtherKey(shown?.Subject));
@@ -29,6 +33,22 @@ internal sealed record TlsIdentity(
         return new(material.Certificate, CreatePolicy(material), (shown, chain, errors) =>
             FindCertificateFlaw(tls, shown, chain, errors, dialledHost)
         );
+    }
+
+    /// <summary>Says why a peer with the same settings would refuse these certificates; null if it would accept them.</summary>
+    public static string? FindOwnFlaw(TlsCredentials tls, TlsMaterial material)
+    {
+        using var chain = new X509Chain { ChainPolicy = CreatePolicy(material) };
+        chain.ChainPolicy.ExtraStore.AddRange(material.Certificate.IntermediateCertificates.ToArray());
+        chain.ChainPolicy.ApplicationPolicy.Add(new Oid(ServerUsage));
+        if (tls.RequiresClientCertificate)
+        {
+            chain.ChainPolicy.ApplicationPolicy.Add(new Oid(ClientUsage));
+        }
+
+        var own = material.Certificate.TargetCertificate;
+        var errors = chain.Build(own) ? SslPolicyErrors.None : SslPolicyErrors.RemoteCertificateChainErrors;
+        return FindCertificateFlaw(tls, own, chain, errors, dialledHost: null);
     }
 
     /// <summary>A policy that reads no trust store, and downloads nothing from the addresses in a stranger's certificate.</summary>

@@ -21,17 +21,15 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
                 .Select(static root => root.Subject)
         );
 
+    public string Thumbprint => Certificate.TargetCertificate.Thumbprint;
+
     /// <summary>Describes what is wrong with the configured certificates; null if they are valid.</summary>
     public static string? FindProblem(TlsOptions options)
     {
         try
         {
-            var certificate = Load(options, TlsFiles.Read(options), options.Provider?.Invoke()).Certificate.TargetCertificate;
-            return DateTime.Now is var now && now >= certificate.NotBefore && now <= certificate.NotAfter
-                ? null
-                : $"{options.NameOf(options.Provider is null ? nameof(options.CertificatePath) : "UseCertificate")}: "
-                    + $"the certificate \"{certificate.Subject}\" is valid from {certificate.NotBefore:u} to "
-                    + $"{certificate.NotAfter:u} only; no peer would take it. Renew it.";
+            Load(options, TlsFiles.Read(options), options.Provider?.Invoke()).ThrowIfNotValidNow(options);
+            return null;
         }
         catch (TlsMaterialException exception)
         {
@@ -52,6 +50,22 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
     /// <param name="given">The certificate from the application's provider, if there is a provider.</param>
     public static TlsMaterial Load(TlsOptions options, TlsFiles files, X509Certificate2? given) =>
         new(LoadCertificate(options, files, given), LoadAuthorities(options, files));
+
+    /// <summary>Reads the system's clock, as the TLS handshake of a peer does.</summary>
+    /// <exception cref="TlsMaterialException">The certificate has expired, or is not valid yet.</exception>
+    public void ThrowIfNotValidNow(TlsOptions options)
+    {
+        var (certificate, now) = (Certificate.TargetCertificate, DateTime.Now);
+        if (now < certificate.NotBefore || now > certificate.NotAfter)
+        {
+            throw new TlsMaterialException(
+                options.NameOf(options.Provider is null ? nameof(options.CertificatePath) : "UseCertificate"),
+                null,
+                $"the certificate \"{certificate.Subject}\" is valid from {certificate.NotBefore:u} to "
+                    + $"{certificate.NotAfter:u} only; no peer would take it. Renew it."
+            );
+        }
+    }
 
     private static SslStreamCertificateContext LoadCertificate(TlsOptions options, TlsFiles files, X509Certificate2? given)
     {

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using DistCache.Hosting;
+using DistCache.Tests.Diagnostics;
 using DistCache.Tests.Membership;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
@@ -52,6 +53,30 @@ internal sealed class ClusterSingletonTests
             Is.EqualTo(Enumerable.Repeat<string[]>(["runs", "ends", "disposed"], 3).SelectMany(static lines => lines))
         );
         Assert.That(_journal.Runs.Select(static run => run.Term.Token), Is.Ordered.And.Unique);
+    }
+
+    [Test]
+    public async Task Gauge_IsZeroOnEachNodeWhileTheServiceRunsNowhere_AndThenOneOnItsNode(CancellationToken token)
+    {
+        const string Name = "measured job";
+        using var first = NodeRegistration.BuildHost(seed: null, configure: NeedTwoMembers, add: AddService);
+        await first.StartAsync(token);
+        Assert.That(Read().Select(static node => node.Value), Is.EqualTo([0]));
+
+        using var second = NodeRegistration.BuildHost(first.Services.Address(), configure: NeedTwoMembers, add: AddService);
+        await second.StartAsync(token);
+        await Wait.UntilAsync(() => !_journal.Runs.IsEmpty);
+
+        var names = first.Services.View().Members.Select(static member => member.NodeName);
+        Assert.That(Read(), Is.EquivalentTo(names.Select(name => (name, name == _journal.Runs.Single().Node ? 1L : 0L))));
+
+        static (string Node, long Value)[] Read() => GaugeReader.Read("distcache.singleton.running", "singleton", Name);
+
+        static void NeedTwoMembers(DistCacheOptions options) =>
+            (options.Replication.MinimumMembers, options.Replication.MajorityLocks) = (2, true);
+
+        void AddService(IServiceCollection services) =>
+            services.AddSingleton(_journal).AddScoped<Repository>().AddClusterSingleton<Worker>(Name, Hour);
     }
 
     [Test]

@@ -194,6 +194,32 @@ internal sealed class StrictStartTests : IDisposable
         Assert.That(host.Services.Events(131), Has.Length.EqualTo(isChosen ? 0 : 1));
     }
 
+    [Test]
+    public async Task Loopback_InProduction_WarnsOnlyAnInstanceThatStaysAlone_UntilAnotherJoins()
+    {
+        var ports = FreePorts.Take(4).Select(static port => $"127.0.0.1:{port}").ToArray();
+        using var developer = Build(OnLoopback(ports[0], ports[0]), "Development");
+        using var seedless = Build([Port, Secret]);
+        using var early = Build(OnLoopback(ports[1], ports[1]));
+        using var late = Build(OnLoopback("127.0.0.1:0", ports[1]));
+        using var alone = Build(OnLoopback(ports[2], ports[3]));
+        using var joiner = Build(OnLoopback(ports[3], ports[2]));
+        IHost[] quiet = [developer, seedless, early, late];
+        await Task.WhenAll(quiet.Select(static host => host.StartAsync()));
+
+        // The other instances have started earlier, so their warnings would come first.
+        await alone.StartAsync();
+        await Wait.UntilAsync(() => alone.Services.Events(134).Length > 0);
+        Assert.That(alone.Services.Events(134)[0].Message, Does.Contain("Cluster.Listen").And.Contain(ports[2]));
+
+        await joiner.StartAsync();
+        await Wait.UntilAsync(() => alone.Services.Events(135).Length > 0);
+        Assert.That(alone.Services.Events(134), Has.Length.EqualTo(1));
+        Assert.That(quiet.Append(joiner).SelectMany(static host => host.Services.Events(134).Concat(host.Services.Events(135))), Is.Empty);
+
+        static string[] OnLoopback(string listen, string seed) => [$"Cluster:Listen={listen}", $"Cluster:Seeds={seed}", Secret];
+    }
+
     private static Constraint IsRefused(string text) =>
         Throws.TypeOf<OptionsValidationException>().With.Message.Contains(text).And.Message.Contains("With Strict");
 

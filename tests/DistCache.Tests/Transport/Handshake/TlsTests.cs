@@ -274,6 +274,20 @@ internal sealed class TlsTests
     }
 
     [Test]
+    public void Provider_ThatLoadsTheSameCertificateAgain_IsNoRenewal()
+    {
+        using var certificate = _authority.Issue();
+        var options = _authority.Options();
+        options.UseCertificate(() => new X509Certificate2(certificate));
+        var credentials = new TlsCredentials(options, TimeProvider.System, _log);
+
+        credentials.Current();
+        credentials.Current();
+
+        Assert.That(Logged("was renewed"), Is.False, Lines());
+    }
+
+    [Test]
     public async Task Stranger_ThatDoesNotEndTheTlsHandshake_IsClosedInTime()
     {
         var time = new ManualTime();
