@@ -313,27 +313,10 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private TransportSettings SettingsOfTransport(string application)
     {
         var cluster = Options.Cluster;
-        var persistence = Options.Persistence.Folder is null ? PeerFeatures.None : PeerFeatures.Persistence;
         return new TransportSettings(cluster.Name)
         {
             Security = new PeerSecurity(Options).ToPolicy(_time, Logger),
-            Features =
-                PeerFeatures.Batches
-                | PeerFeatures.Changes
-                | PeerFeatures.NearCopies
-                | PeerFeatures.Roster
-                | PeerFeatures.RateLimits
-                | PeerFeatures.Witness
-                | (Options.HasMajorityLocks ? PeerFeatures.Votes : PeerFeatures.None)
-                | PeerFeatures.Envelopes
-                | PeerFeatures.Clients
-                | PeerFeatures.Patches
-                | PeerFeatures.Commits
-                | PeerFeatures.OwnerLeases
-                | (Options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
-                | (cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)
-                | Quorum.FeaturesOf(Options.Replication.WriteAck)
-                | persistence,
+            Features = NodeMembership.FeaturesOf(Options),
             Application = Shorten(application),
             IsClusterNamed = cluster.Name != ClusterOptions.DefaultName,
             ResolveSeeds = _seedHashes.ResolveAsync,

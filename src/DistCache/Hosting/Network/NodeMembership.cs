@@ -1,5 +1,6 @@
 using DistCache.Membership;
 using DistCache.Protocol;
+using DistCache.Routing;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Hosting;
@@ -41,7 +42,18 @@ internal static class NodeMembership
             ? Advertised(PeerAddressRange.Parse(text), PeerAddressRange.Parse(cluster.Listen!), bound.Port)
             : null;
         var (advertised, isGuess) = await AdvertisedAddress.FindAsync(configured, bound, seeds, cancellationToken).ConfigureAwait(false);
-        var settings = new MembershipSettings(
+        var settings = SettingsOf(options, advertised) with
+        {
+            OwnAddress = cluster.Advertise is null && AdvertisedAddress.IsWildcard(bound, out _) ? new OwnAddress(bound, isGuess) : null,
+        };
+        return new GossipLoop(settings, transport, time, Random.Shared, SeedsOf(cluster, logger), logger);
+    }
+
+    /// <summary>What a node with these options tells others about itself in its member record.</summary>
+    public static MembershipSettings SettingsOf(DistCacheOptions options, PeerAddress advertised)
+    {
+        var cluster = options.Cluster;
+        return new MembershipSettings(
             NodeName.Parse(cluster.NodeName ?? advertised.ToString()),
             advertised,
             cluster.Zone,
@@ -57,10 +69,27 @@ internal static class NodeMembership
                 options.Memory.Eviction == Eviction.None
             ),
             IsNamedByAddress = cluster.NodeName is null,
-            OwnAddress = cluster.Advertise is null && AdvertisedAddress.IsWildcard(bound, out _) ? new OwnAddress(bound, isGuess) : null,
         };
-        return new GossipLoop(settings, transport, time, Random.Shared, SeedsOf(cluster, logger), logger);
     }
+
+    /// <summary>What a node with these options announces in its handshakes.</summary>
+    public static PeerFeatures FeaturesOf(DistCacheOptions options) =>
+        PeerFeatures.Batches
+        | PeerFeatures.Changes
+        | PeerFeatures.NearCopies
+        | PeerFeatures.Roster
+        | PeerFeatures.RateLimits
+        | PeerFeatures.Witness
+        | (options.HasMajorityLocks ? PeerFeatures.Votes : PeerFeatures.None)
+        | PeerFeatures.Envelopes
+        | PeerFeatures.Clients
+        | PeerFeatures.Patches
+        | PeerFeatures.Commits
+        | PeerFeatures.OwnerLeases
+        | (options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
+        | (options.Cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)
+        | Quorum.FeaturesOf(options.Replication.WriteAck)
+        | (options.Persistence.Folder is null ? PeerFeatures.None : PeerFeatures.Persistence);
 
     private static ISeedSource SeedsOf(ClusterOptions cluster, ILogger logger)
     {
