@@ -23,6 +23,8 @@ internal static class Program
         ["counter"] = Changes.CounterSwarm.Run,
         ["lock"] = Locks.LockSwarm.Run,
         ["majority"] = Locks.MajoritySwarm.Run,
+        ["deployment"] = Deployments.DeploymentSwarm.RunWithoutDisks,
+        ["deployment-disks"] = Deployments.DeploymentSwarm.RunWithDisks,
         ["rate-limit"] = RateLimiting.RateLimitSwarm.Run,
         ["publish"] = MessageScenarios.PublishUnderFaults,
         ["watch"] = MessageScenarios.WatchUnderFaults,

@@ -47,9 +47,12 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     /// <summary>Says which messages are lost, besides those that their link loses.</summary>
     public Func<object, bool>? Loses { get; set; }
 
+    /// <summary>Says which addresses cannot reach each other, whatever their link says. It also holds for addresses that are new.</summary>
+    public Func<PeerAddress, PeerAddress, bool>? Separates { get; set; }
+
     public Link this[PeerAddress from, PeerAddress to]
     {
-        get => _links.GetValueOrDefault((from, to), Default);
+        get => Separates?.Invoke(from, to) == true ? Link.Cut : _links.GetValueOrDefault((from, to), Default);
         set => _links[(from, to)] = value;
     }
 
@@ -64,6 +67,12 @@ internal sealed class SimulatedNetwork(Simulation simulation)
         _machinesOff.Remove(life.Address);
         _listeners[life.Address] = life;
     }
+
+    /// <summary>A machine has this address now, and refuses connections until a process listens.</summary>
+    public void Attach(PeerAddress address) => _machinesOff.Remove(address);
+
+    /// <summary>No machine has this address any more, so what is sent to it is lost.</summary>
+    public void Detach(PeerAddress address) => _machinesOff.Add(address);
 
     /// <summary>What is sent to this address arrives there, too.</summary>
     public void Forward(PeerAddress address, Life life) => _listeners[address] = life;

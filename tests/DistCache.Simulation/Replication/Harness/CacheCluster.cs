@@ -50,18 +50,23 @@ internal sealed class CacheCluster : IDisposable
             replicaCount: Options.ReplicaCount,
             compose: (node, seams, membership) =>
             {
-                var cache = new CacheProcess(
-                    seams,
-                    membership,
-                    node.IsClient ? ClientOptions : Options,
-                    hasTier ? CacheProcess.TierMemoryBytes : NextSizeLimit ?? sizeLimit,
-                    hasNearCopies || (NearCopies is null ? seed % 2 == 0 : NearCopies == "1"),
-                    hasObjects,
-                    node.Number < disks ? node.Disk.Mount(node.Life) : null,
-                    OnMissingMembers,
-                    hasTier && !node.IsClient ? new SimulatedTierDisk(node.Simulation, node.Life) : null,
-                    eviction
-                );
+                var replication = node.IsClient ? ClientOptions : Options;
+                var keepsNearCopies = hasNearCopies || (NearCopies is null ? seed % 2 == 0 : NearCopies == "1");
+                var forEntries = hasTier ? CacheProcess.TierMemoryBytes : NextSizeLimit ?? sizeLimit;
+                var forNearCopies = keepsNearCopies && replication.ReadFrom != ReadFrom.Majority ? CacheProcess.SizeLimit : 0;
+                var tierDisk = hasTier && !node.IsClient ? new SimulatedTierDisk(node.Simulation, node.Life) : null;
+                var settings = new DistCacheOptions
+                {
+                    Cluster = { Name = "simulation", Role = node.IsClient ? ClusterRole.Client : ClusterRole.Server },
+                    Replication = replication,
+                    Persistence = { OnMissingMembers = OnMissingMembers },
+                    Memory = { SizeLimit = (forEntries + forNearCopies) * 8 / (hasObjects ? 7 : 8), Eviction = eviction },
+                    Near = { Enabled = keepsNearCopies, SizeLimit = forNearCopies },
+                    HasHybridCache = hasObjects,
+                    DiskTier = { SizeLimit = tierDisk is null ? null : SimulatedTierDisk.SizeLimit },
+                };
+                var disk = node.Number < disks ? node.Disk.Mount(node.Life) : null;
+                var cache = new CacheProcess(seams, membership, settings, disk, tierDisk);
                 if (cache.TierDisk is not null)
                 {
                     node.Features |= PeerFeatures.DiskTier;

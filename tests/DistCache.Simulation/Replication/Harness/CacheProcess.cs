@@ -48,25 +48,15 @@ internal sealed class CacheProcess : IProcess
 
     /// <param name="seams">What the process may touch.</param>
     /// <param name="membership">Creates its membership.</param>
-    /// <param name="replication">How it replicates.</param>
-    /// <param name="sizeLimit">The memory for its own entries. Near copies and objects get theirs on top.</param>
-    /// <param name="hasNearCopies">It keeps near copies.</param>
-    /// <param name="hasObjects">Its application has a HybridCache.</param>
+    /// <param name="options">Its settings.</param>
     /// <param name="disk">Where it saves its entries; null if it does not.</param>
-    /// <param name="onMissingMembers">Whether its files wait for other members.</param>
     /// <param name="tierDisk">Where its cold values move; null if they are evicted.</param>
-    /// <param name="eviction">Which entries are evicted first.</param>
     public CacheProcess(
         Seams seams,
         Func<Seams, MembershipProcess> membership,
-        ReplicationOptions replication,
-        long sizeLimit,
-        bool hasNearCopies,
-        bool hasObjects,
+        DistCacheOptions options,
         IDisk? disk,
-        OnMissingMembers onMissingMembers,
-        SimulatedTierDisk? tierDisk = null,
-        Eviction eviction = Eviction.Lru
+        SimulatedTierDisk? tierDisk = null
     )
     {
         TierDisk = tierDisk;
@@ -76,18 +66,6 @@ internal sealed class CacheProcess : IProcess
         var transport = new StampingTransport(seams.Transport, Clock);
         Membership = membership(seams with { Transport = transport });
         _membership = new DelayedMembership(Membership, seams.Time);
-
-        var forNearCopies = hasNearCopies && replication.ReadFrom != ReadFrom.Majority ? SizeLimit : 0;
-        var options = new DistCacheOptions
-        {
-            Cluster = { Name = "simulation", Role = Membership.View.Self.IsClient ? ClusterRole.Client : ClusterRole.Server },
-            Replication = replication,
-            Persistence = { OnMissingMembers = onMissingMembers },
-            Memory = { SizeLimit = (sizeLimit + forNearCopies) * 8 / (hasObjects ? 7 : 8), Eviction = eviction },
-            Near = { Enabled = hasNearCopies, SizeLimit = forNearCopies },
-            HasHybridCache = hasObjects,
-            DiskTier = { SizeLimit = tierDisk is null ? null : SimulatedTierDisk.SizeLimit },
-        };
         Engine = new CacheEngine(
             options,
             new EngineSeams(Membership.View, transport, Clock, seams.Time, seams.Random, seams.Logger)
@@ -102,7 +80,7 @@ internal sealed class CacheProcess : IProcess
         if (tierDisk is not null)
         {
             // A tier that expects a huge value keeps seven eighths of the memory free, so values move to disk early.
-            _time.CreateTimer(_ => Store.Tier?.NoteWrite(sizeLimit), null, TimeSpan.Zero, TimeSpan.FromSeconds(1));
+            _time.CreateTimer(_ => Store.Tier?.NoteWrite(TierMemoryBytes), null, TimeSpan.Zero, TimeSpan.FromSeconds(1));
         }
     }
 

@@ -1,0 +1,150 @@
+namespace DistCache.Simulation.Deployments;
+
+/// <summary>The events after which an application must work again without a person. Each scenario has all checks of the swarm.</summary>
+internal sealed class DeploymentScenarios
+{
+    private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
+
+    private Deployment _deployment = null!;
+
+    private Simulation Simulation => _deployment.Simulation;
+
+    private Platform Platform => _deployment.Platform;
+
+    private Controller Controller => _deployment.Controller;
+
+    private Locks.Contenders Singleton => _deployment.Locks.Singleton;
+
+    [TearDown]
+    public void DisposeDeployment() => _deployment.Dispose();
+
+    [Test]
+    public void OldInstance_StallsWhileTheNewOneImports_NoReadMisses([Values(1, 2)] int replicas)
+    {
+        Form(new Shape(replicas));
+        _deployment.StallAtNextImport(2 * Second);
+        Controller.RollOut();
+        _deployment.ExpectRecovery();
+        Assert.That(_deployment.Troubles.FirstSince(TroubleKind.Stall, TimeSpan.Zero), Is.Not.Null, Simulation.Describe);
+    }
+
+    [Test]
+    public void OlderOfTwoInstances_IsKilledAndReplaced_EverythingRecovers([Values(0, 30)] int lagSeconds)
+    {
+        Form(new Shape(1) { LongestLag = lagSeconds * Second });
+        Controller.Scale(2);
+        Simulation.Run(60 * Second);
+        Platform.Kill(Platform.Pods[0]);
+        _deployment.ExpectRecovery();
+    }
+
+    [Test]
+    public void Version_CrashesInALoopAndIsRolledBack_EverythingRecovers([Values(1, 2, 3)] int replicas)
+    {
+        Form(new Shape(replicas) { Surge = replicas });
+        Controller.RollOut(crashesAfter: 8 * Second);
+        Simulation.Run(70 * Second);
+        Controller.RollBack();
+        _deployment.ExpectRecovery();
+    }
+
+    [Test]
+    public void Host_WithTwoOfThreeInstancesDies_EverythingRecovers([Values(0, 30)] int lagSeconds, [Values(10, 300)] int listedSeconds)
+    {
+        Form(new Shape(3) { Hosts = 2, LongestLag = lagSeconds * Second });
+        Platform.LoseHost(0, givenUpAfter: listedSeconds * Second);
+        Assert.That(Platform.Running, Has.Length.EqualTo(1));
+        _deployment.ExpectRecovery();
+    }
+
+    [Test]
+    public void ThreeInstances_AreScaledToOneBySigkill_EverythingRecovers([Values(0, 30)] int lagSeconds)
+    {
+        Form(new Shape(3) { LongestLag = lagSeconds * Second });
+        Controller.Scale(1, kills: true);
+        _deployment.ExpectRecovery();
+    }
+
+    [Test]
+    public void TwoServers_ReturnWithTheirVolumesAtNewAddresses_EverythingRecoversWithAllEntries([Values(0, 30)] int lagSeconds)
+    {
+        Form(new Shape(3, HasDisks: true) { Hosts = 2, LongestLag = lagSeconds * Second });
+
+        // The visitors would write their own keys again, and so hide a loss.
+        string[] keys = [.. Enumerable.Range(0, 30).Select(static number => $"saved{number}")];
+        Assert.That(Await(keys.Select(key => Platform.Running[0].Cache.WriteAsync(key, 1))), Is.All.True);
+        Simulation.Run(5 * Second);
+        Platform.LoseHost(0, givenUpAfter: 20 * Second);
+        Assert.That(Platform.Running, Has.Length.EqualTo(1));
+        _deployment.ExpectRecovery();
+        Assert.That(Await(keys.Select(key => Visitors.ReadSignInAsync(Platform.Running[0], key))), Is.All.EqualTo(1), Simulation.Describe);
+    }
+
+    [Test]
+    public void SingleInstance_TakesALockAtItsStart_GetsItAtOnce([Values] bool hasDisks)
+    {
+        Form(new Shape(1, hasDisks));
+        var (took, refusal) = _deployment.Locks.FirstCalls.Values.Single();
+        Assert.That(refusal, Is.Null, Simulation.Describe);
+        Assert.That(took, Is.LessThan(2 * Second), Simulation.Describe);
+        _deployment.Check();
+    }
+
+    [Test]
+    public void NewInstance_WhoseSourceFails_FoundsNothingAndStartsNoSecondSingleton([Values(1, 2)] int replicas)
+    {
+        Form(new Shape(replicas));
+        var earlier = Platform.Pods.ToArray();
+
+        // The other instances would find the new one through their own source, so that fails too.
+        _deployment.FailSource(static _ => true, 5 * 60 * Second);
+        Controller.Scale(replicas + 1);
+        Simulation.Run(4 * 60 * Second);
+        var newcomer = Platform.Pods.Except(earlier).Single().Instance!;
+        Assert.That(newcomer.Cache.Engine.Locks.Majority.Describe()!.Voters, Is.Empty, Simulation.Describe);
+        Assert.That(Singleton.Terms, Has.Count.EqualTo(1).And.EqualTo(Singleton.Holders), Simulation.Describe);
+        _deployment.ExpectRecovery();
+    }
+
+    [Test]
+    public void Split_WhoseSourceDropsOneSide_MovesTheSingletonToTheListedSideAndHeals(
+        [Values(1, 2)] int droppedOfThree,
+        [Values(SourceInSplit.DropsAndFails, SourceInSplit.DropsAndAnswers)] SourceInSplit source,
+        [Values(0, 30)] int lagSeconds
+    )
+    {
+        Form(new Shape(3) { LongestLag = lagSeconds * Second });
+        var pods = Platform.Pods.OrderByDescending(pod => Singleton.Holders.Contains(pod.Node)).ToArray();
+        var split = new Split(_deployment, pods[..droppedOfThree], source, dropsAfter: 5 * Second);
+        Simulation.Run(((5 + lagSeconds) * Second) + Recovery.Limit);
+        var listed = pods[droppedOfThree..].Select(static pod => pod.Node);
+        Assert.That(Singleton.Holders, Has.Length.EqualTo(1).And.SubsetOf(listed), Simulation.Describe);
+        split.Heal();
+        _deployment.ExpectRecovery();
+    }
+
+    [Test]
+    public void Split_WhoseSourceListsBothSides_KeepsTheSingletonOnTheLargerSideAndHeals()
+    {
+        Form(new Shape(3));
+        var holder = Platform.Pods.Single(pod => Singleton.Holders.Contains(pod.Node));
+        var split = new Split(_deployment, [holder], SourceInSplit.ListsBoth, dropsAfter: default);
+        Simulation.Run(2 * Recovery.Limit);
+        Assert.That(Singleton.Holders, Has.Length.EqualTo(1).And.No.Member(holder.Node), Simulation.Describe);
+        split.Heal();
+        _deployment.ExpectRecovery();
+    }
+
+    private void Form(Shape shape)
+    {
+        _deployment = new Deployment(shape);
+        _deployment.Form();
+    }
+
+    private T[] Await<T>(IEnumerable<Task<T>> calls)
+    {
+        var all = Task.WhenAll(calls);
+        Simulation.RunUntil(() => all.IsCompleted, 10 * Second, "the calls end");
+        return all.GetAwaiter().GetResult();
+    }
+}

@@ -1,0 +1,142 @@
+using DistCache.Membership;
+using DistCache.Protocol;
+
+namespace DistCache.Simulation.Deployments;
+
+/// <summary>
+/// Judges reads by what the processes really hold. The values of a key rise, and a miss counts as the value 0. A read owes its caller each
+/// value that was acknowledged before it began, with three exceptions:
+/// <list type="bullet">
+/// <item>A fault has ended the last process that held the value.</item>
+/// <item>All processes that hold the value are declared dead, are unknown to the reader, or have only just returned.</item>
+/// <item>The value was written during a stall or a split that has only just ended, or still lasts.</item>
+/// </list>
+/// </summary>
+internal sealed class Ledger(Simulation simulation, Platform platform, Troubles troubles, Findings findings) : IChecker
+{
+    /// <summary>A member that returns gets its slots back after the settle window of 3 s.</summary>
+    private static readonly TimeSpan ReturnTime = TimeSpan.FromSeconds(5);
+
+    /// <summary>The guarantees allow old values for about a second after a stall.</summary>
+    private static readonly TimeSpan AfterStall = TimeSpan.FromSeconds(2);
+
+    /// <summary>The sides of a split dial each other every 10 s, and then need the settle window.</summary>
+    private static readonly TimeSpan AfterSplit = TimeSpan.FromSeconds(15);
+
+    private readonly Dictionary<string, List<Entry>> _entries = [];
+    private readonly Dictionary<(Life Viewer, NodeIdentity Member), TimeSpan> _returns = [];
+    private int _lastValue;
+
+    /// <summary>How many reads have returned a value that they owed.</summary>
+    public int Confirmed { get; private set; }
+
+    /// <summary>Enters a write. Only one write of a key may run at a time.</summary>
+    public Entry Begin(string key)
+    {
+        var entry = new Entry(++_lastValue);
+        (_entries.TryGetValue(key, out var entries) ? entries : _entries[key] = []).Add(entry);
+        return entry;
+    }
+
+    /// <summary>Whether the key has an acknowledged value that no fault has destroyed.</summary>
+    public bool IsStored(string key) => Acknowledged(key, simulation.Elapsed).Any();
+
+    /// <summary>Call it when a read begins, and call the result with the value that the read returns.</summary>
+    public Action<int?> BeginRead(Instance reader, string key, string kind)
+    {
+        var start = simulation.Elapsed;
+        var copies = platform.Running.Select(holder => (Holder: holder, Value: HeldBy(holder, key))).ToArray();
+        return value =>
+        {
+            var acknowledged = Acknowledged(key, Horizon(start)).ToArray();
+            if (acknowledged is [.., var last] && value >= last.Value)
+            {
+                Confirmed++;
+                return;
+            }
+
+            foreach (var owed in acknowledged.Where(entry => entry.Value > (value ?? 0)))
+            {
+                var holders = copies.Where(copy => copy.Value >= owed.Value).Select(static copy => copy.Holder).ToArray();
+                var witness = Array.Find(holders, holder => IsCountedOn(holder, reader, start));
+                if (holders.Length == 0 || witness is not null)
+                {
+                    findings.Add(
+                        witness is null ? Cause.Loss
+                            : value is null ? Cause.Miss
+                            : Cause.OldValue,
+                        $"The {kind} of {key} on {reader} began at {start.TotalSeconds:F3} and found {value?.ToString() ?? "nothing"}. "
+                            + $"{owed.Value} was acknowledged at {owed.AcknowledgedAt.TotalSeconds:F3}, and {witness?.ToString() ?? "nobody"} had it."
+                    );
+                    return;
+                }
+            }
+        };
+    }
+
+    /// <summary>A graceful stop may take the last copy with it only if a fault hinders its hand-over, or if no other node serves.</summary>
+    public void NoteEnd(Instance ended, bool isKilled)
+    {
+        var survivors = platform.Running;
+        if (
+            !isKilled
+            && troubles.FirstSince(TroubleKind.Death | TroubleKind.Split, ended.StoppingSince!.Value - AfterSplit) is null
+            && survivors.Any(static survivor => survivor.IsServing)
+        )
+        {
+            return;
+        }
+
+        foreach (var (key, entries) in _entries)
+        {
+            var (lost, left) = (HeldBy(ended, key), survivors.Select(survivor => HeldBy(survivor, key)).DefaultIfEmpty().Max());
+            entries.RemoveAll(entry => entry.Value > left && entry.Value <= lost);
+        }
+    }
+
+    public void CheckView(SimulatedNode node, MembershipView before, MembershipView after)
+    {
+        var hasStarted = Replication.CacheCluster.CacheOf(node).HasStarted;
+        foreach (var member in after.Members.Where(member => member.IsLive && hasStarted && !IsLive(member.Record.Identity, before)))
+        {
+            _returns[(node.Life, member.Record.Identity)] = simulation.Elapsed;
+        }
+    }
+
+    private static int HeldBy(Instance instance, string key) => instance.Cache.Held(key)?.Value ?? 0;
+
+    private static bool IsLive(NodeIdentity identity, MembershipView view) =>
+        view.Find(identity.Name) is { IsLive: true } member && member.Record.Identity == identity;
+
+    private IEnumerable<Entry> Acknowledged(string key, TimeSpan before) =>
+        (_entries.GetValueOrDefault(key) ?? []).Where(entry => entry.AcknowledgedAt < before);
+
+    /// <summary>A read that begins at this time owes the values that were acknowledged before the result.</summary>
+    private TimeSpan Horizon(TimeSpan start) =>
+        new[]
+        {
+            start,
+            troubles.FirstSince(TroubleKind.Stall, start - AfterStall) ?? start,
+            troubles.FirstSince(TroubleKind.Split, start - AfterSplit) ?? start,
+        }.Min();
+
+    /// <summary>Whether the holder was a live member during the whole read, for the reader and for the members that it may ask.</summary>
+    private bool IsCountedOn(Instance holder, Instance reader, TimeSpan start)
+    {
+        var (identity, view) = (holder.Cache.Identity, reader.Cache.Membership.View);
+        return !holder.Life.IsOver
+            && IsLive(identity, view)
+            && platform
+                .Running.Where(viewer => IsLive(viewer.Cache.Identity, view))
+                .All(viewer =>
+                    viewer.Cache.Membership.View.Find(identity.Name)?.State != MemberState.Dead
+                    && !(_returns.TryGetValue((viewer.Life, identity), out var at) && at > start - ReturnTime)
+                );
+    }
+
+    /// <summary>One write.</summary>
+    internal sealed record Entry(int Value)
+    {
+        public TimeSpan AcknowledgedAt { get; set; } = Troubles.Never;
+    }
+}
