@@ -55,6 +55,8 @@ internal sealed class Controller
         }
     }
 
+    private static bool IsCrashing(Pod pod) => pod is { IsReady: false, Restarts: > 0 };
+
     private void Reconcile()
     {
         if (_shape.HasDisks)
@@ -75,7 +77,7 @@ internal sealed class Controller
         Array.ForEach(Surplus(Active.FindAll(pod => pod.Release == Release)), _platform.Terminate);
         foreach (var pod in Active.Where(pod => pod.Release != Release))
         {
-            if (pod.Release.CrashesAfter is not null || Active.Count(other => other != pod && other.IsReady) >= Replicas)
+            if (IsCrashing(pod) || Active.Count(other => other != pod && other.IsReady) >= Replicas)
             {
                 _platform.Terminate(pod);
             }
@@ -98,7 +100,7 @@ internal sealed class Controller
         }
 
         var old = Active.FindAll(pod => pod.Release != Release);
-        old.FindAll(static pod => pod.Release.CrashesAfter is not null).ForEach(_platform.Terminate);
+        old.FindAll(IsCrashing).ForEach(_platform.Terminate);
         if (_platform.Pods.All(static pod => pod.IsReady) && old.MaxBy(static pod => pod.Ordinal) is { } next)
         {
             _platform.Terminate(next);

@@ -38,7 +38,7 @@ internal sealed class DeploymentFaults(Deployment deployment)
                 Controller.RollOut();
                 break;
             case 1:
-                Controller.RollOut(crashesAfter: Between(0.1, 12));
+                Controller.RollOut(crashesAfter: Between(0.1, 20));
                 deployment.Simulation.Schedule(Between(5, 90), null, Controller.RollBack);
                 break;
             case 2:

@@ -191,9 +191,9 @@ internal sealed class Platform(Simulation simulation, Shape shape, HeadlessServi
         }
 
         Created?.Invoke(instance);
+        Probe(instance, needsPeer);
         if (pod.Release.CrashesAfter is not { } lifetime)
         {
-            Probe(instance, needsPeer);
             return;
         }
 

@@ -58,5 +58,5 @@ internal sealed class Instance(Pod pod, Life life, CacheProcess cache)
 
 /// <summary>A version of the application.</summary>
 /// <param name="Number">Tells it from the other versions.</param>
-/// <param name="CrashesAfter">Each of its processes crashes so long after its start, and is never ready; null for a sound version.</param>
+/// <param name="CrashesAfter">Each of its processes crashes so long after its start, ready or not; null for a sound version.</param>
 internal sealed record Release(int Number, TimeSpan? CrashesAfter = null);
