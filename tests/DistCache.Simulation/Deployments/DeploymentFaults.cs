@@ -18,7 +18,7 @@ internal sealed class DeploymentFaults(Deployment deployment)
 
     public void InjectOne()
     {
-        if (Random.Next(3) == 0)
+        if (Random.Next(2) == 0)
         {
             _ambushes.Add(deployment.StallAtNextImport(Between(1, 3)));
         }

@@ -66,7 +66,8 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
                             : value is null ? Cause.Miss
                             : Cause.OldValue,
                         $"The {kind} of {key} on {reader} began at {start.TotalSeconds:F3} and found {value?.ToString() ?? "nothing"}. "
-                            + $"{owed.Value} was acknowledged at {owed.AcknowledgedAt.TotalSeconds:F3}, and {witness?.ToString() ?? "nobody"} had it."
+                            + $"{owed.Value} was acknowledged at {owed.AcknowledgedAt.TotalSeconds:F3}, "
+                            + $"and {witness?.ToString() ?? "nobody"} had it."
                     );
                     return;
                 }

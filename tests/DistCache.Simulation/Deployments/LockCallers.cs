@@ -52,7 +52,7 @@ internal sealed class LockCallers
             await using var held = await instance.Cache.Caches.Items.TryAcquireLockAsync(name, Short);
             if (held is null)
             {
-                _deployment.Findings.Add(Cause.FalseNull, $"The call on {instance} at {start.TotalSeconds:F3} was told that {name} is held.");
+                _deployment.Findings.Add(Cause.FalseNull, $"{instance} asked for {name} at {start.TotalSeconds:F3}, and got null.");
             }
 
             return held is null ? "The lock was reported as held." : null;

@@ -8,9 +8,9 @@ namespace DistCache.Simulation.Deployments;
 /// </summary>
 internal sealed class Visitors
 {
-    public const int Keys = 48;
+    private const int Keys = 48;
 
-    /// <summary>The other keys are written again only when they are destroyed, so that no write repairs what a deployment has lost.</summary>
+    /// <summary>The other keys are written again only when a fault has destroyed them, so that no write hides a loss.</summary>
     private const int HotKeys = 12;
 
     private static readonly TimeSpan BusyTime = TimeSpan.FromSeconds(10);
@@ -31,8 +31,6 @@ internal sealed class Visitors
 
     private Random Random => _simulation.Random;
 
-    public static string KeyOf(int number) => $"k{number}";
-
     /// <summary>Reads as the save of a session does, which must not take a doubtful miss for an absent entry.</summary>
     public static async Task<int?> ReadSessionAsync(Instance instance, string key)
     {
@@ -50,6 +48,8 @@ internal sealed class Visitors
         Task.WhenAll(Enumerable.Range(0, Keys).Select(KeyOf).Where(key => !_ledger.IsStored(key)).Select(key => WriteAsync(instance, key)));
 
     public Task ReadAllAsync(Instance instance) => Task.WhenAll(Enumerable.Range(0, Keys).Select(key => ReadAsync(instance, KeyOf(key))));
+
+    private static string KeyOf(int number) => $"k{number}";
 
     private void Visit()
     {
