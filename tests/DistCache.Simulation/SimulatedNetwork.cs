@@ -47,7 +47,7 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     /// <summary>Says which messages are lost, besides those that their link loses.</summary>
     public Func<object, bool>? Loses { get; set; }
 
-    /// <summary>Says which addresses cannot reach each other, whatever their link says. It also holds for addresses that are new.</summary>
+    /// <summary>Says which addresses cannot reach each other, whatever their link says.</summary>
     public Func<PeerAddress, PeerAddress, bool>? Separates { get; set; }
 
     public Link this[PeerAddress from, PeerAddress to]

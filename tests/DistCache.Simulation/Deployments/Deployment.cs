@@ -70,7 +70,7 @@ internal sealed class Deployment : IDisposable
         Simulation.Schedule(length, null, () => Service.Outages.Remove(fails));
     }
 
-    /// <summary>When the next new instance begins to import its entries, an older instance stalls, and the new one reads all keys.</summary>
+    /// <summary>When the next new instance begins its import, an older instance stalls, and the new one reads all keys.</summary>
     /// <returns>Calls the stall off, unless that instance exists already.</returns>
     public Action StallAtNextImport(TimeSpan length)
     {

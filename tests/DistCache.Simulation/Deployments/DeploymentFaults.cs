@@ -85,7 +85,7 @@ internal sealed class DeploymentFaults(Deployment deployment)
     {
         var pods = Platform.Running.Select(static instance => instance.Pod).ToArray();
         Random.Shuffle(pods);
-        _split = new Split(deployment, pods[..Random.Next(1, pods.Length)], (SourceInSplit)Random.Next(3), dropsAfter: Between(1, 30));
+        _split = new Split(deployment, pods[..Random.Next(1, pods.Length)], (SourceInSplit)Random.Next(4), dropsAfter: Between(1, 30));
         deployment.Simulation.Schedule(Between(5, 200), null, _split.Heal);
         deployment.Visitors.Hurry();
     }

@@ -109,7 +109,7 @@ internal sealed class DeploymentScenarios
     [Test]
     public void Split_WhoseSourceDropsOneSide_MovesTheSingletonToTheListedSideAndHeals(
         [Values(1, 2)] int droppedOfThree,
-        [Values(SourceInSplit.DropsAndFails, SourceInSplit.DropsAndAnswers)] SourceInSplit source,
+        [Values(SourceInSplit.DropsAndFails, SourceInSplit.DropsAndAnswers, SourceInSplit.DropsAndReplaces)] SourceInSplit source,
         [Values(0, 30)] int lagSeconds
     )
     {
@@ -117,7 +117,7 @@ internal sealed class DeploymentScenarios
         var pods = Platform.Pods.OrderByDescending(pod => Singleton.Holders.Contains(pod.Node)).ToArray();
         var split = new Split(_deployment, pods[..droppedOfThree], source, dropsAfter: 5 * Second);
         Simulation.Run(((5 + lagSeconds) * Second) + Recovery.Limit);
-        var listed = pods[droppedOfThree..].Select(static pod => pod.Node);
+        var listed = Platform.Pods.Except(pods[..droppedOfThree]).Select(static pod => pod.Node);
         Assert.That(Singleton.Holders, Has.Length.EqualTo(1).And.SubsetOf(listed), Simulation.Describe);
         split.Heal();
         _deployment.ExpectRecovery();

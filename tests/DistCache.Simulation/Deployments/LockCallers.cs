@@ -8,7 +8,9 @@ namespace DistCache.Simulation.Deployments;
 /// </summary>
 internal sealed class LockCallers
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
+    private const string IsHeld = "The lock was reported as held.";
+
+    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(2);
     private static readonly CacheLockOptions Short = new() { Lease = TimeSpan.FromSeconds(10) };
 
     /// <summary>After this time nothing is left of a lock, even if its release was lost or its acquisition arrived late.</summary>
@@ -43,39 +45,51 @@ internal sealed class LockCallers
     }
 
     /// <summary>Takes and releases a lock that nobody holds. Returns why that has failed, or null.</summary>
-    public async Task<string?> TakeFreeLockAsync(Instance instance)
+    public async Task<string?> TakeFreeLockAsync(Instance instance) => (await CompeteAsync([(instance, TimeSpan.Zero)]))[0];
+
+    private void Request()
+    {
+        var random = Simulation.Random;
+        if (Array.FindAll(_deployment.Platform.Running, static instance => instance.IsServing) is [_, ..] serving)
+        {
+            // The second caller may meet the first caller's attempt, which holds nothing if it is refused in the end.
+            var callers = random.GetItems(serving, 2);
+            Simulation.Observe(CompeteAsync([(callers[0], TimeSpan.Zero), (callers[1], Pause * Math.Pow(random.NextDouble(), 2))]));
+        }
+
+        Simulation.Schedule(2 * Pause * random.NextDouble(), null, Request);
+    }
+
+    /// <summary>Lets callers try one free lock. Never completes if a caller dies, because that caller may have held the lock.</summary>
+    private async Task<string?[]> CompeteAsync((Instance Instance, TimeSpan Delay)[] callers)
     {
         var isRested = _released.TryPeek(out var oldest) && oldest.Since + Rest < Simulation.Elapsed;
         var (name, start) = (isRested ? _released.Dequeue().Name : $"free{_names++}", Simulation.Elapsed);
+        var refusals = await Task.WhenAll(callers.Select(caller => TryLockAsync(caller.Instance, name, caller.Delay)));
+        _released.Enqueue((name, Simulation.Elapsed));
+        if (refusals.Contains(IsHeld) && !refusals.Contains(null))
+        {
+            var results = callers.Zip(refusals, (call, refusal) => $"{call.Instance} at {start + call.Delay}: {refusal}");
+            _deployment.Findings.Add(Cause.FalseNull, $"Nobody got {name}. {string.Join(' ', results)}");
+        }
+
+        return refusals;
+    }
+
+    private async Task<string?> TryLockAsync(Instance instance, string name, TimeSpan delay)
+    {
+        var due = new TaskCompletionSource();
+        Simulation.Schedule(delay, instance.Life, due.SetResult);
+        await due.Task;
         try
         {
             await using var held = await instance.Cache.Caches.Items.TryAcquireLockAsync(name, Short);
-            if (held is null)
-            {
-                _deployment.Findings.Add(Cause.FalseNull, $"{instance} asked for {name} at {start.TotalSeconds:F3}, and got null.");
-            }
-
-            return held is null ? "The lock was reported as held." : null;
+            return held is null ? IsHeld : null;
         }
         catch (DistCacheUnavailableException exception)
         {
             return exception.Message;
         }
-        finally
-        {
-            _released.Enqueue((name, Simulation.Elapsed));
-        }
-    }
-
-    private void Request()
-    {
-        if (Array.FindAll(_deployment.Platform.Running, static instance => instance.IsServing) is [_, ..] serving)
-        {
-            var instance = serving[Simulation.Random.Next(serving.Length)];
-            Simulation.Schedule(TimeSpan.Zero, instance.Life, () => Simulation.Observe(TakeFreeLockAsync(instance)));
-        }
-
-        Simulation.Schedule(2 * Pause * Simulation.Random.NextDouble(), null, Request);
     }
 
     /// <summary>

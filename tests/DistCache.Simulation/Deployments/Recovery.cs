@@ -1,6 +1,6 @@
 namespace DistCache.Simulation.Deployments;
 
-/// <summary>Checks that a cluster works again without a person, because a cluster that refuses everything breaks no other promise.</summary>
+/// <summary>Checks that a cluster works again by itself. A cluster that refuses everything breaks no other promise.</summary>
 internal sealed class Recovery(Deployment deployment)
 {
     /// <summary>From the end of the last fault. A death ends when the source of seeds has dropped the instance.</summary>

@@ -13,6 +13,9 @@ internal enum SourceInSplit
 
     /// <summary>It drops them, and they can see that.</summary>
     DropsAndAnswers,
+
+    /// <summary>As <see cref="DropsAndFails"/>, and the platform replaces them. They get its SIGTERM when the split heals.</summary>
+    DropsAndReplaces,
 }
 
 /// <summary>A partition between some pods and all other pods. New pods start on the side of the other pods.</summary>
@@ -34,14 +37,14 @@ internal sealed class Split
         simulation.Trace.Write(simulation.Elapsed, "fault", $"cuts off {string.Join<Pod>(' ', cutOff)}; the source {source}");
         _trouble = deployment.Troubles.Begin(TroubleKind.Split);
         simulation.Network.Separates = (from, to) => IsCutOff(from) != IsCutOff(to);
-        if (source == SourceInSplit.DropsAndFails)
+        if (source is SourceInSplit.DropsAndFails or SourceInSplit.DropsAndReplaces)
         {
             deployment.Service.Outages.Add(IsCutOff);
         }
 
         if (source != SourceInSplit.ListsBoth)
         {
-            _drop = simulation.Schedule(dropsAfter, null, () => Array.ForEach(cutOff, deployment.Service.Remove));
+            _drop = simulation.Schedule(dropsAfter, null, () => Drop(replaces: source == SourceInSplit.DropsAndReplaces));
         }
     }
 
@@ -61,7 +64,23 @@ internal sealed class Split
         _deployment.Service.Outages.Remove(IsCutOff);
         foreach (var pod in _cutOff.Where(static pod => !pod.IsOver))
         {
-            _deployment.Service.Add(pod);
+            if (pod.IsTerminating)
+            {
+                _deployment.Platform.Terminate(pod);
+            }
+            else
+            {
+                _deployment.Service.Add(pod);
+            }
+        }
+    }
+
+    private void Drop(bool replaces)
+    {
+        foreach (var pod in _cutOff)
+        {
+            _deployment.Service.Remove(pod);
+            pod.IsTerminating |= replaces;
         }
     }
 
