@@ -70,35 +70,6 @@ internal sealed class Deployment : IDisposable
         Simulation.Schedule(length, null, () => Service.Outages.Remove(fails));
     }
 
-    /// <summary>When the next new instance begins its import, an older instance stalls, and the new one reads all keys.</summary>
-    /// <returns>Calls the stall off, unless that instance exists already.</returns>
-    public Action StallAtNextImport(TimeSpan length)
-    {
-        Platform.Created += Watch;
-        return () => Platform.Created -= Watch;
-
-        void Watch(Instance newcomer)
-        {
-            Platform.Created -= Watch;
-            var routing = newcomer.Cache.Engine.Context.Routing;
-            routing.RoutingChanged += StallIfImporting;
-
-            void StallIfImporting()
-            {
-                var others = Array.FindAll(Platform.Running, other => other != newcomer && other.IsServing);
-                if (others.Length > 0 && routing.Current is { SelfIndex: >= 0, Import.IsComplete: false })
-                {
-                    routing.RoutingChanged -= StallIfImporting;
-                    Simulation.Schedule(TimeSpan.Zero, null, () => Platform.Stall(others[Simulation.Random.Next(others.Length)], length));
-                    Simulation.Schedule(Second / 100, newcomer.Life, () =>
-                        Simulation.Observe(newcomer.IsServing ? Visitors.ReadAllAsync(newcomer) : Task.CompletedTask)
-                    );
-                    Visitors.Hurry();
-                }
-            }
-        }
-    }
-
     /// <summary>
     /// The last phase. Lets the platform finish its work, and demands that everything works <see cref="Recovery.Limit"/> after the end of
     /// the last fault. Then each instance reads all keys, and the run fails if any promise was broken.

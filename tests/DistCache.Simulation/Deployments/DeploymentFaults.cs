@@ -7,7 +7,7 @@ internal sealed class DeploymentFaults(Deployment deployment)
 
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
-    private readonly List<Action> _ambushes = [];
+    private readonly List<ImportStall> _ambushes = [];
     private Split? _split;
 
     private Random Random => deployment.Simulation.Random;
@@ -20,7 +20,7 @@ internal sealed class DeploymentFaults(Deployment deployment)
     {
         if (Random.Next(2) == 0)
         {
-            _ambushes.Add(deployment.StallAtNextImport(Between(1, 3)));
+            _ambushes.Add(new ImportStall(deployment, Between(1, 3)));
         }
 
         if (Random.Next(6) == 0)
@@ -70,7 +70,7 @@ internal sealed class DeploymentFaults(Deployment deployment)
     /// <summary>No new fault begins, and the running faults end by themselves.</summary>
     public void End()
     {
-        _ambushes.ForEach(static callOff => callOff());
+        _ambushes.ForEach(static ambush => ambush.CallOff());
         (Platform.GracePeriod, Platform.StopsHang) = (45 * Second, false);
         Controller.RollBack();
 

@@ -22,7 +22,7 @@ internal sealed class DeploymentScenarios
     public void OldInstance_StallsWhileTheNewOneImports_NoReadMisses([Values(1, 2)] int replicas)
     {
         Form(new Shape(replicas));
-        _deployment.StallAtNextImport(2 * Second);
+        _ = new ImportStall(_deployment, 2 * Second);
         Controller.Scale(replicas + 1);
         _deployment.ExpectRecovery();
         Assert.That(_deployment.Troubles.FirstSince(TroubleKind.Stall, TimeSpan.Zero), Is.Not.Null, Simulation.Describe);
@@ -39,11 +39,11 @@ internal sealed class DeploymentScenarios
     }
 
     [Test]
-    public void Version_CrashesInALoopAndIsRolledBack_EverythingRecovers([Values(1, 2, 3)] int replicas)
+    public void Version_CrashesInALoopAndIsRolledBack_EverythingRecovers([Values(1, 2, 3)] int replicas, [Values(6, 24)] int seconds)
     {
-        Form(new Shape(replicas) { Surge = 2 });
+        Form(new Shape(replicas));
         Controller.RollOut(crashesAfter: 8 * Second);
-        Simulation.Run(45 * Second);
+        Simulation.Run(seconds * Second);
         Controller.RollBack();
         _deployment.ExpectRecovery();
     }
