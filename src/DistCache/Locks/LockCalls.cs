@@ -74,7 +74,7 @@ internal sealed class LockCalls(
                 : await AskOnceAsync(call, cancellationToken).ConfigureAwait(false);
         if (held is null && call.IsRenewing && locks.Quorum.IsNeeded)
         {
-            await ThrowIfNoQuorumAsync(cancellationToken).ConfigureAwait(false);
+            await ThrowIfHolderIsInDoubtAsync(key, cancellationToken).ConfigureAwait(false);
         }
 
         return held;
@@ -163,14 +163,33 @@ internal sealed class LockCalls(
         );
 
     /// <summary>
-    /// Without a quorum, the lock's entry may belong to another caller that is only asking for its confirmation. Then nobody holds the lock.
+    /// The lock's entry does not prove that somebody holds the lock. Without a quorum, it may belong to a caller that is only asking for its
+    /// confirmation. While an owner of the entry is silent, it may belong to a call that has failed, and whose release waits for that owner.
     /// </summary>
-    private async Task ThrowIfNoQuorumAsync(CancellationToken cancellationToken)
+    private async Task ThrowIfHolderIsInDoubtAsync(byte[] key, CancellationToken cancellationToken)
     {
+        var (routing, wasReleasePending) = (context.Routing.Current, locks.Coordinator.IsReleasePending(key));
+        var owners = routing.SlotMap.Owners(Slot.Of(key)).ToArray().Select(index => routing[index]);
+        var pings = Task.WhenAll(
+            from owner in owners
+            where !routing.IsSelf(owner) && owner.IsLive
+            select context.PeerClient.PingAsync(owner, routing, context.Replication.Timeouts.VoterReply).AsTask()
+        );
         var result = await _time.Rejoin(locks.Quorum.ProbeAsync().WaitAsync(cancellationToken)).ConfigureAwait(false);
         if (result != Confirmation.Confirmed)
         {
             throw FailureOf(result);
+        }
+
+        var replies = await _time.Rejoin(pings.WaitAsync(cancellationToken)).ConfigureAwait(false);
+        if (wasReleasePending || Array.Exists(replies, static reply => reply is PeerFault))
+        {
+            throw new DistCacheUnavailableException(
+                "Whether the lock is held is unknown: a node that stores it did not answer in time. Try again."
+            )
+            {
+                IsTimeOut = true,
+            };
         }
     }
 

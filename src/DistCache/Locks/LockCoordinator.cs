@@ -14,9 +14,15 @@ internal sealed class LockCoordinator(
     ChangeCoordinator changes,
     RunningWrites runningWrites,
     BackgroundTasks tasks,
-    HybridClock clock
+    HybridClock clock,
+    TimeProvider time
 )
 {
+    private readonly Lock _lock = new();
+
+    /// <summary>The releases that have failed or follow a failed call, and that are still being retried.</summary>
+    private readonly HashSet<PendingRelease> _pendingReleases = new(ReferenceEqualityComparer.Instance);
+
     /// <summary>The request that takes a lock if it is free, with a new id.</summary>
     public CompareAndSetRequest NewAcquire(byte[] key, TimeSpan lease)
     {
@@ -69,7 +75,11 @@ internal sealed class LockCoordinator(
             {
                 // The release cannot overtake the acquire: either the acquire is past its deadline, or the release waits for it in
                 // WriteOrder.
-                ReleaseInBackground(ReleaseOf(acquire, ChangeCondition.Absent, default), acquire);
+                ReleaseInBackground(
+                    ReleaseOf(acquire, ChangeCondition.Absent, default),
+                    acquire,
+                    isAfterFailure: !cancellationToken.IsCancellationRequested
+                );
             }
         }
     }
@@ -95,7 +105,7 @@ internal sealed class LockCoordinator(
         var reply = await changes.ChangeAsync(release, CancellationToken.None).ConfigureAwait(false);
         if (!IsFinal(reply))
         {
-            ReleaseInBackground(release, acquire);
+            ReleaseInBackground(release, acquire, isAfterFailure: true);
         }
 
         return reply;
@@ -104,6 +114,16 @@ internal sealed class LockCoordinator(
     /// <summary>The request that releases a lock. It names the version too, because a leader of release 0.2 ignores the id.</summary>
     public static CompareAndSetRequest ReleaseOf(CompareAndSetRequest acquire, EntryVersion version) =>
         ReleaseOf(acquire, ChangeCondition.Version, version);
+
+    /// <summary>Whether the lock's entry may be one that this node has given up, and has not been able to remove yet.</summary>
+    public bool IsReleasePending(ReadOnlySpan<byte> key)
+    {
+        var hash = StableHash.Compute(key);
+        lock (_lock)
+        {
+            return _pendingReleases.Any(pending => pending.Key == hash && time.GetElapsedTime(pending.Since) < pending.Lease);
+        }
+    }
 
     /// <summary>False for a failure that another attempt may mend.</summary>
     public bool IsFinal(ChangeReply reply) =>
@@ -118,8 +138,35 @@ internal sealed class LockCoordinator(
             IsExpendable = acquire.IsExpendable,
         };
 
-    private void ReleaseInBackground(CompareAndSetRequest release, CompareAndSetRequest acquire) =>
-        tasks.Retry(nameof(LockCoordinator), within: TimeSpan.FromMilliseconds(acquire.Remaining.Absolute), async () =>
-            IsFinal(await changes.ChangeAsync(release, CancellationToken.None).ConfigureAwait(false))
-        );
+    /// <summary>The release after a cancellation is not noted as pending, because it takes only a moment.</summary>
+    private void ReleaseInBackground(CompareAndSetRequest release, CompareAndSetRequest acquire, bool isAfterFailure)
+    {
+        var (key, lease) = (StableHash.Compute(release.Key.Span), TimeSpan.FromMilliseconds(acquire.Remaining.Absolute));
+        var pending = new PendingRelease(key, time.GetTimestamp(), lease);
+        if (isAfterFailure)
+        {
+            lock (_lock)
+            {
+                _pendingReleases.RemoveWhere(other => time.GetElapsedTime(other.Since) >= other.Lease);
+                _pendingReleases.Add(pending);
+            }
+        }
+
+        tasks.Retry(nameof(LockCoordinator), within: lease, async () =>
+        {
+            if (!IsFinal(await changes.ChangeAsync(release, CancellationToken.None).ConfigureAwait(false)))
+            {
+                return false;
+            }
+
+            lock (_lock)
+            {
+                _pendingReleases.Remove(pending);
+            }
+
+            return true;
+        });
+    }
+
+    private sealed record PendingRelease(ulong Key, long Since, TimeSpan Lease);
 }

@@ -195,6 +195,30 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
     }
 
     [Test]
+    public void Survivor_ThatIsReplacedAgainAndAgainBeforeItsVerdict_PassesItsWaitOn()
+    {
+        FormListed(servers: 2);
+        var first = Nodes.Single(node => node.Name == StatusOf(node).Voters[0]);
+        var survivor = Nodes.Single(node => node != first);
+        first.Crash(isMachineOff: true);
+        Drop(first);
+
+        for (var update = 0; update < 2; update++)
+        {
+            Simulation.Run(35 * Second);
+            var successor = Cluster.AddServer();
+            Listed.Add(successor.Address);
+            Start(successor);
+            Simulation.Run(5 * Second);
+            Stop(survivor);
+            Drop(survivor);
+            survivor = successor;
+        }
+
+        ExpectHolder(within: 60 * Second, survivor);
+    }
+
+    [Test]
     public void UnlistedServers_ThatJoinWhileAListedServerIsDown_GetLocks()
     {
         FormListed(servers: 3);

@@ -16,7 +16,7 @@ internal sealed class LockPart
         var (routing, _, peerClient, tasks, clock, time, replication, _) = context;
         _context = context;
         Waiters = waiters;
-        Coordinator = new LockCoordinator(routing, data.Changes, data.RunningWrites, tasks, clock);
+        Coordinator = new LockCoordinator(routing, data.Changes, data.RunningWrites, tasks, clock, time);
         var lateRelease = new LateRelease(routing, data.RunningWrites, seams.ConnectAfterStop, clock, time, replication);
         var records = new HolderRecords(time);
         Majority = new MajorityRule(

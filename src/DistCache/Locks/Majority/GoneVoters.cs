@@ -33,6 +33,8 @@ internal sealed class GoneVoters(NodeContext context)
 
         if (!survey.CanWork(before.Electorate!))
         {
+            var quiet = survey.StatesIn(before.Electorate!).Select(static state => state.QuietMilliseconds).DefaultIfEmpty().Max();
+            _gone.Listing.Inherit(TimeSpan.FromMilliseconds(quiet));
             _gone.Hurry();
         }
 

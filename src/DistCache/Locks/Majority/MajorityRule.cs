@@ -132,7 +132,13 @@ internal sealed class MajorityRule
             Voter.State.KnownVoters.Where(voter => Survey.HasLeft(voter, _context.Routing.Members)).Select(static voter => voter.Id)
         );
         _forgetting.Note(request.Forgotten);
-        return Voter.Votes ? Voter.Handle(from.Name, request) : Voter.Read() with { Electorate = Votes.Electorate };
+        var state = Voter.Votes ? Voter.Handle(from.Name, request) : Voter.Read() with { Electorate = Votes.Electorate };
+        return Voter.Votes && state.Electorate is { UsesFence: true } electorate && !electorate.HasQuorum(_calls.IsPresent)
+            ? state with
+            {
+                QuietMilliseconds = (int)_context.Gone.Listing.QuietTime.TotalMilliseconds,
+            }
+            : state;
     }
 
     /// <summary>Null if the rule does not apply. Sends nothing.</summary>

@@ -36,6 +36,10 @@ internal sealed class SeedListing(TimeProvider time)
 
     private long? _selfListedSince;
     private long? _selfListedAt;
+
+    /// <summary>The start of a predecessor's quiet time, and when this node heard of it. It counts once the source lists this node.</summary>
+    private (long Since, long HeardAt)? _inherited;
+
     private volatile bool _hasAnswered;
 
     /// <summary>Whether the source has ever listed anybody.</summary>
@@ -61,6 +65,24 @@ internal sealed class SeedListing(TimeProvider time)
             lock (_lock)
             {
                 return _selfListedSince is { } since ? SeriesSinceLocked(since) : TimeSpan.Zero;
+            }
+        }
+    }
+
+    /// <summary>
+    /// For how long the source has listed this node and no rival that is not a live member, up to <see cref="DropTime"/>. A newcomer takes
+    /// this time over, or each rolling update would begin the wait for a verdict again.
+    /// </summary>
+    public TimeSpan QuietTime
+    {
+        get
+        {
+            lock (_lock)
+            {
+                var absent = _rows.Where(pair => !pair.Value.IsLive && IsRivalLocked(pair.Key, pair.Value));
+                return IsAnsweringLocked() && _selfListedSince is { } since
+                    ? absent.Select(pair => OmittedForLocked(pair.Value)).Append(SeriesSinceLocked(since)).Append(DropTime).Min()
+                    : TimeSpan.Zero;
             }
         }
     }
@@ -151,18 +173,43 @@ internal sealed class SeedListing(TimeProvider time)
             }
 
             var listsSelf = answer.Addresses.Contains(_self);
-            _selfListedSince = listsSelf ? _selfListedSince ?? now : null;
+            var inherited = _inherited is var (since, heardAt) && time.GetElapsedTime(heardAt) < LongestLag ? since : now;
+            _selfListedSince = listsSelf ? _selfListedSince ?? inherited : null;
+            _inherited = listsSelf ? null : _inherited;
             _selfListedAt = listsSelf ? Math.Max(answer.AskedAt, _selfListedAt ?? long.MinValue) : _selfListedAt;
 
             // Attempts may overlap. An answer that was overtaken omits nobody.
             if (answer.IsWhole && answer.AskedAt >= (_series?.Until ?? long.MinValue))
             {
-                var continues = _series is { } series && time.GetElapsedTime(series.Until) <= LongestGap;
-                _series = (continues ? _series!.Value.Since : now, answer.AskedAt);
+                _series = (IsAnsweringLocked() ? _series!.Value.Since : now, answer.AskedAt);
                 NoteOmissionsLocked(answer, now);
             }
 
             RemoveOldRowsLocked();
+        }
+    }
+
+    /// <summary>Continues another server's <see cref="QuietTime"/>. What this node has seen itself still counts.</summary>
+    public void Inherit(TimeSpan quietTime)
+    {
+        var now = time.GetTimestamp();
+        var start = now - (long)((quietTime < DropTime ? quietTime : DropTime).TotalSeconds * time.TimestampFrequency);
+        lock (_lock)
+        {
+            if (quietTime <= TimeSpan.Zero || !IsAnsweringLocked() || _series is not var (since, until))
+            {
+                return;
+            }
+
+            _series = (Math.Min(since, start), until);
+            if (_selfListedSince is { } listedSince)
+            {
+                _selfListedSince = Math.Min(listedSince, start);
+            }
+            else if (_selfListedAt is null)
+            {
+                _inherited = (start, now);
+            }
         }
     }
 
@@ -222,12 +269,19 @@ internal sealed class SeedListing(TimeProvider time)
             [
                 .. from pair in _rows
                 let row = pair.Value
-                where pair.Key != _self && !row.IsDropped && !row.IsClient && !row.HasEnded && !HasJustLeft(row)
-                where row.Member is not null || IsIPv6(pair.Key) == IsIPv6(_self)
+                where IsRivalLocked(pair.Key, row)
                 select new Rival(pair.Key, row.IsListed, HadServer: row.Member is not null),
             ];
         }
     }
+
+    private bool IsAnsweringLocked() => _series is var (_, until) && time.GetElapsedTime(until) <= LongestGap;
+
+    private bool IsRivalLocked(PeerAddress address, Row row) =>
+        address != _self
+        && row is { IsDropped: false, IsClient: false, HasEnded: false }
+        && !HasJustLeft(row)
+        && (row.Member is not null || IsIPv6(address) == IsIPv6(_self));
 
     private Row TouchLocked(PeerAddress address, long now)
     {

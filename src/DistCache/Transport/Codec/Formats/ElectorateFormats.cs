@@ -58,6 +58,7 @@ internal static class ElectorateFormats
         MessageFormat.Reply<VoterState>(
             MessageKind.VoterStateReply,
             write: (ref writer, state) =>
+            {
                 writer
                     .WriteVoter(state.Self)
                     .WriteElectorate(state.Electorate)
@@ -67,8 +68,12 @@ internal static class ElectorateFormats
                     .WriteIds(state.Gone)
                     .Write(state.IsLeaving)
                     .Write(state.HoldOffMilliseconds)
-                    .Value(state.Records)
-                    .Flag(state.IsFenced),
+                    .Value(state.Records);
+                if (state.IsFenced || state.QuietMilliseconds > 0)
+                {
+                    writer.Write(state.IsFenced).Write(state.QuietMilliseconds);
+                }
+            },
             read: (ref reader) =>
                 new(Self: reader.ReadVoter())
                 {
@@ -81,6 +86,7 @@ internal static class ElectorateFormats
                     HoldOffMilliseconds = reader.ReadInt32(),
                     Records = reader.ReadValue().ToArray(),
                     IsFenced = reader.ReadFlag(),
+                    QuietMilliseconds = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
                 }
         ),
         MessageFormat.Request<ProposeRequest>(
