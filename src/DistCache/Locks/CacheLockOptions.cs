@@ -28,8 +28,9 @@ public sealed class CacheLockOptions
 
     /// <summary>
     /// Whether a renewing lock under <see cref="ReplicationOptions.MajorityLocks"/> waits until a node that has just started has voters;
-    /// true by default. That can take 30 seconds, after a fault 3 minutes, and does not count against <see cref="WaitAtMost"/>. Turn it off if the
-    /// caller would rather get a <see cref="DistCacheUnavailableException"/> at once, such as a request that can do without the lock.
+    /// true by default. That can take 30 seconds, after a fault 3 minutes, and does not count against <see cref="WaitAtMost"/>. Turn it off
+    /// if the caller would rather get a <see cref="DistCacheUnavailableException"/> at once, such as a request that can do without the
+    /// lock.
     /// </summary>
     public bool WaitForFirstVoters { get; init; } = true;
 }

@@ -163,8 +163,9 @@ internal sealed class LockCalls(
         );
 
     /// <summary>
-    /// The lock's entry does not prove that somebody holds the lock. Without a quorum, it may belong to a caller that is only asking for its
-    /// confirmation. While an owner of the entry is silent, it may belong to a call that has failed, and whose release waits for that owner.
+    /// The lock's entry does not prove that somebody holds the lock. Without a quorum, it may belong to a caller that is only asking for
+    /// its confirmation. While an owner of the entry is silent, it may belong to a call that has failed, and whose release waits for that
+    /// owner.
     /// </summary>
     private async Task ThrowIfHolderIsInDoubtAsync(byte[] key, CancellationToken cancellationToken)
     {

@@ -112,8 +112,8 @@ public sealed class ClusterOptions
 
     /// <summary>
     /// Whether the cluster finds out by itself that a silent member is gone for good, so that locks and sessions no longer wait for it.
-    /// Default: true. A member is gone when a DNS name, a file, a URL or <see cref="FindSeeds"/> has stopped listing it, when its address on
-    /// this machine refuses connections, or when another member has its address. Turn this off if a cut-off instance can get an outdated
+    /// Default: true. A member is gone when a DNS name, a file, a URL or <see cref="FindSeeds"/> has stopped listing it, when its address
+    /// on this machine refuses connections, or when another member has its address. Turn this off if a cut-off instance can get an outdated
     /// list of seeds for more than 30 s. A lost majority then needs <c>DistCacheCluster.ForgetAsync</c>.
     /// </summary>
     public bool DetectGoneMembers { get; set; } = true;

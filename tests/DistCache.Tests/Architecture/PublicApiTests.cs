@@ -16,6 +16,7 @@ internal sealed class PublicApiTests
                 "CacheLockOptions.AutoRenew = true",
                 "CacheLockOptions.Lease = 00:00:30",
                 "CacheLockOptions.WaitAtMost = 00:00:00",
+                "CacheLockOptions.WaitForFirstVoters = true",
                 "DashboardOptions.ShowKeys = true",
                 "DashboardOptions.ShowValues = false",
                 "SourceOptions.Expiration = 00:05:00",

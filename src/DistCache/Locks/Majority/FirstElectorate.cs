@@ -34,7 +34,9 @@ internal sealed class FirstElectorate(NodeContext context, MajorityVotes votes, 
         }
     }
 
-    /// <summary>Completes when the electorate confirms locks, or when there is no point in waiting for that. All calls share one wait.</summary>
+    /// <summary>
+    /// Completes when the electorate confirms locks, or when there is no point in waiting for that. All calls share one wait.
+    /// </summary>
     public Task WaitAsync(CancellationToken cancellationToken)
     {
         TaskCompletionSource? created = null;
@@ -103,7 +105,8 @@ internal sealed class FirstElectorate(NodeContext context, MajorityVotes votes, 
             Confirmation.TooEarly => true,
             Confirmation.NoMajority => isYoung || (votes.Electorate?.UsesFence ?? founding.WaitsForListedSeeds),
 
-            // Nodes that began alone have voters as soon as they meet, but share a slot map, and so the leader of a lock, only seconds later.
+            // Nodes that began alone have voters as soon as they meet, but share a slot map, and so the leader of a lock, only seconds
+            // later.
             _ => isYoung && _hasJoinedAlone && !context.Routing.Current.Waiting.IsEmpty,
         };
     }

@@ -30,7 +30,9 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
         ?? FindLackOfAnswers(survey)
         ?? (isNewCluster ? FindUnmetServers(membership, survey, age) ?? FindSilentMajority(survey) : null);
 
-    /// <summary>The platform says that these instances run. If they are not fewer than this side, they are likely to have the voters.</summary>
+    /// <summary>
+    /// The platform says that these instances run. If they are not fewer than this side, they are likely to have the voters.
+    /// </summary>
     public string? FindSilentMajority(Survey survey)
     {
         PeerAddress[] silent =
@@ -62,7 +64,9 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
             : null;
     }
 
-    /// <summary>With a dynamic source, a server must have heard from the source. After a fence, it must have heard from every rival.</summary>
+    /// <summary>
+    /// With a dynamic source, a server must have heard from the source. After a fence, it must have heard from every rival.
+    /// </summary>
     private string? FindLackOfAnswers(Survey survey)
     {
         if (_gone.Source is not { } source)

@@ -44,7 +44,9 @@ internal sealed class GoneVoters(NodeContext context)
             : FindSeeminglyGone(before).Where(voter => survey.StateOf(voter) is null).Select(static voter => voter.Id);
     }
 
-    /// <summary>A firewall on the other side may refuse connections, so a refusal counts only from a machine that is on this side.</summary>
+    /// <summary>
+    /// A firewall on the other side may refuse connections, so a refusal counts only from a machine that is on this side.
+    /// </summary>
     private bool IsAccountedFor(Rival rival, Survey survey) =>
         survey.HasAnswered(rival.Address)
         || (

@@ -206,7 +206,7 @@ internal sealed class MajorityRule
             missing.All(voter => _context.Gone.IsOnThisMachine(voter.Address))
                 ? "If their processes have ended, locks resume by themselves within a minute. "
             : electorate.UsesFence && _context.Gone.Source is { } source
-                ? $"Locks resume by themselves about 2 minutes after the seeds from {source} have dropped all instances that do not answer. "
+                ? $"Locks resume by themselves about 2 minutes after the seeds from {source} have dropped all silent instances. "
             : "";
         if (outlook.Length > 0 && FindSilentSeed(missing) is { } seed)
         {

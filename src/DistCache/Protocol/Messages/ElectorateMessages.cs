@@ -112,7 +112,9 @@ internal sealed record VoterState(Voter Self) : PeerReply
     /// <summary>The server's lease has run out since it last joined an electorate, so another side may have begun a lineage.</summary>
     public bool IsFenced { get; init; }
 
-    /// <summary>While the server sees no majority: for how long its source has listed it, and no other instance that it does not reach.</summary>
+    /// <summary>
+    /// While the server sees no majority: for how long its source has listed it, and no other instance that it does not reach.
+    /// </summary>
     public int QuietMilliseconds { get; init; }
 
     public bool IsSealed => Promised != default;

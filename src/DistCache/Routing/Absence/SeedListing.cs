@@ -19,7 +19,9 @@ internal sealed class SeedListing(TimeProvider time)
     /// <summary>The source has dropped an address when it has omitted the address for this long.</summary>
     public static readonly TimeSpan DropTime = TimeSpan.FromSeconds(90);
 
-    /// <summary>A source that is meant to list all instances has listed a new instance by this time, even if its answers are cached.</summary>
+    /// <summary>
+    /// A source that is meant to list all instances has listed a new instance by this time, even if its answers are cached.
+    /// </summary>
     public static readonly TimeSpan LongestLag = TimeSpan.FromSeconds(60);
 
     /// <summary>The seeds are read every 5 to 15 s. In a longer gap between answers, the source may have listed anybody.</summary>
@@ -37,7 +39,9 @@ internal sealed class SeedListing(TimeProvider time)
     private long? _selfListedSince;
     private long? _selfListedAt;
 
-    /// <summary>The start of a predecessor's quiet time, and when this node heard of it. It counts once the source lists this node.</summary>
+    /// <summary>
+    /// The start of a predecessor's quiet time, and when this node heard of it. It counts once the source lists this node.
+    /// </summary>
     private (long Since, long HeardAt)? _inherited;
 
     private volatile bool _hasAnswered;
