@@ -49,6 +49,19 @@ internal sealed class DeploymentScenarios
     }
 
     [Test]
+    public void Version_ReplacesAllInstancesCrashesAndIsRolledBack_EverythingRecovers([Values(1, 2, 3)] int seed)
+    {
+        _deployment = new Deployment(new Shape(2), seed);
+        _deployment.Form();
+        Controller.RollOut(crashesAfter: 30 * Second);
+
+        // The first instance to crash breaks the tie, and the roll-back deletes its pod before it has restarted.
+        Simulation.RunUntil(() => Platform.Pods.Any(static pod => pod.Restarts > 0), 60 * Second, "an instance crashes");
+        Controller.RollBack();
+        _deployment.ExpectRecovery();
+    }
+
+    [Test]
     public void Host_WithTwoOfThreeInstancesDies_EverythingRecovers([Values(0, 30)] int lagSeconds, [Values(10, 300)] int listedSeconds)
     {
         Form(new Shape(3) { Hosts = 2, LongestLag = lagSeconds * Second });
