@@ -35,6 +35,7 @@ internal sealed class GoneVoters(NodeContext context)
         {
             var quiet = survey.StatesIn(before.Electorate!).Select(static state => state.QuietMilliseconds).DefaultIfEmpty().Max();
             _gone.Listing.Inherit(TimeSpan.FromMilliseconds(quiet));
+            _gone.Listing.InheritLeft(survey.StatesIn(before.Electorate!).SelectMany(static state => state.JustLeft));
             _gone.Hurry();
         }
 

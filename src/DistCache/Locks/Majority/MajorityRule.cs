@@ -137,6 +137,7 @@ internal sealed class MajorityRule
             ? state with
             {
                 QuietMilliseconds = (int)_context.Gone.Listing.QuietTime.TotalMilliseconds,
+                JustLeft = _context.Gone.Listing.FindJustLeft(),
             }
             : state;
     }

@@ -117,6 +117,9 @@ internal sealed record VoterState(Voter Self) : PeerReply
     /// </summary>
     public int QuietMilliseconds { get; init; }
 
+    /// <summary>While the server sees no majority: the addresses of the members that have just left gracefully.</summary>
+    public IReadOnlyList<PeerAddress> JustLeft { get; init; } = [];
+
     public bool IsSealed => Promised != default;
 
     /// <summary>The voters of the electorate and of the proposal.</summary>

@@ -217,6 +217,29 @@ internal sealed class SeedListing(TimeProvider time)
         }
     }
 
+    /// <summary>The addresses of members that have left gracefully so recently that a stale answer may still list them.</summary>
+    public IReadOnlyList<PeerAddress> FindJustLeft()
+    {
+        lock (_lock)
+        {
+            var left = _rows.Where(pair => pair.Value.LeftAt is { } leftAt && time.GetElapsedTime(leftAt) < LongestLag);
+            return [.. left.Select(static pair => pair.Key).Take(SwimTiming.MaximumMembers)];
+        }
+    }
+
+    /// <summary>Takes over another server's <see cref="FindJustLeft"/>, for the members that left before this node came.</summary>
+    public void InheritLeft(IEnumerable<PeerAddress> addresses)
+    {
+        var now = time.GetTimestamp();
+        lock (_lock)
+        {
+            foreach (var row in addresses.Select(address => _rows.GetValueOrDefault(address) ?? TouchLocked(address, now)))
+            {
+                row.LeftAt ??= row.Member is null ? now : null;
+            }
+        }
+    }
+
     /// <summary>A process at this address has shown that it runs, although the membership may have it as dead.</summary>
     public void Touch(PeerAddress address)
     {

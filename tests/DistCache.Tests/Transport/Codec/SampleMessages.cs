@@ -226,7 +226,12 @@ internal static class SampleMessages
             HoldOffMilliseconds = 6,
             Records = Bytes("twenty bytes of data"),
         };
-        yield return new VoterState(Electorate.Voters[0] with { Fences = true }) { IsFenced = true, QuietMilliseconds = 7 };
+        yield return new VoterState(Electorate.Voters[0] with { Fences = true })
+        {
+            IsFenced = true,
+            QuietMilliseconds = 7,
+            JustLeft = [Address],
+        };
         yield return new WitnessReply(IsAccepted: true, IsInformed: false);
         yield return new WitnessReply(IsAccepted: true, IsInformed: true) { KnowsClientHolders = true };
         yield return new WitnessRecordsReply(IsInformed: true, Bytes("twenty bytes of data")) { KnowsClientHolders = true };

@@ -44,16 +44,11 @@ internal static class ElectorateFormats
                 writer.Write((int)request.Inquiry).WriteIds(request.Gone);
                 if (request.Forgotten.Count > 0)
                 {
-                    writer.List(request.Forgotten, static (ref writer, address) => writer.Write(address));
+                    writer.WriteAddresses(request.Forgotten);
                 }
             },
             read: (ref reader) =>
-                new(Inquiry: reader.ReadEnum(last: Inquiry.Alert), Gone: reader.ReadIds())
-                {
-                    Forgotten = reader.HasOptional(MessagePackType.Array)
-                        ? reader.ReadList(static (ref reader) => reader.ReadAddress(), TransportLimits.MemberRecords)
-                        : [],
-                }
+                new(Inquiry: reader.ReadEnum(last: Inquiry.Alert), Gone: reader.ReadIds()) { Forgotten = reader.ReadOptionalAddresses() }
         ),
         MessageFormat.Reply<VoterState>(
             MessageKind.VoterStateReply,
@@ -69,9 +64,9 @@ internal static class ElectorateFormats
                     .Write(state.IsLeaving)
                     .Write(state.HoldOffMilliseconds)
                     .Value(state.Records);
-                if (state.IsFenced || state.QuietMilliseconds > 0)
+                if (state.IsFenced || state.QuietMilliseconds > 0 || state.JustLeft.Count > 0)
                 {
-                    writer.Write(state.IsFenced).Write(state.QuietMilliseconds);
+                    writer.Write(state.IsFenced).Write(state.QuietMilliseconds).WriteAddresses(state.JustLeft);
                 }
             },
             read: (ref reader) =>
@@ -87,6 +82,7 @@ internal static class ElectorateFormats
                     Records = reader.ReadValue().ToArray(),
                     IsFenced = reader.ReadFlag(),
                     QuietMilliseconds = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
+                    JustLeft = reader.ReadOptionalAddresses(),
                 }
         ),
         MessageFormat.Request<ProposeRequest>(
@@ -150,6 +146,14 @@ internal static class ElectorateFormats
             static (ref fields) =>
                 new Voter(fields.ReadUInt64(), fields.ReadIdentity(), fields.ReadAddress()) { Fences = fields.ReadFlag() }
         );
+
+    private static ref BodyWriter WriteAddresses(this ref BodyWriter writer, IReadOnlyList<PeerAddress> addresses) =>
+        ref writer.List(addresses, static (ref writer, address) => writer.Write(address));
+
+    private static IReadOnlyList<PeerAddress> ReadOptionalAddresses(this ref BodyReader reader) =>
+        reader.HasOptional(MessagePackType.Array)
+            ? reader.ReadList(static (ref reader) => reader.ReadAddress(), TransportLimits.MemberRecords)
+            : [];
 
     /// <summary>[round, proposer]</summary>
     private static ref BodyWriter WriteBallot(this ref BodyWriter writer, Ballot ballot) =>
