@@ -50,6 +50,11 @@ internal sealed class LockCalls(
     Action<int> countLocks
 )
 {
+    /// <summary>A quorum that works answers within this time.</summary>
+    private static readonly TimeSpan PromptCheck = TimeSpan.FromMilliseconds(100);
+
+    private static readonly TimeSpan StartRetry = TimeSpan.FromMilliseconds(100);
+
     private readonly TimeProvider _time = context.Time;
 
     /// <summary>See <see cref="IDistCache.TryLockAsync"/>. The arguments are checked.</summary>
@@ -68,16 +73,16 @@ internal sealed class LockCalls(
             call = call with { BeganAt = _time.GetTimestamp() };
         }
 
-        var held =
-            waitAtMost > TimeSpan.Zero
-                ? await WaitInLineAsync(call, cancellationToken).ConfigureAwait(false)
-                : await AskOnceAsync(call, cancellationToken).ConfigureAwait(false);
-        if (held is null && call.IsRenewing && locks.Quorum.IsNeeded)
+        var held = await AskAsync(call, outlastsStart: renewing is { WaitForFirstVoters: true }, cancellationToken).ConfigureAwait(false);
+        if (held is not null || !call.IsRenewing || !locks.Quorum.IsNeeded)
         {
-            await ThrowIfHolderIsInDoubtAsync(key, cancellationToken).ConfigureAwait(false);
+            return held;
         }
 
-        return held;
+        // If the quorum has come back only during the check, the caller that had the entry has failed meanwhile.
+        var checkedAt = _time.GetTimestamp();
+        await ThrowIfHolderIsInDoubtAsync(key, cancellationToken).ConfigureAwait(false);
+        return _time.GetElapsedTime(checkedAt) > PromptCheck ? await AskOnceAsync(call, cancellationToken).ConfigureAwait(false) : null;
     }
 
     /// <summary>Gives a held lock the lease that <paramref name="acquire"/> names.</summary>
@@ -191,6 +196,28 @@ internal sealed class LockCalls(
             {
                 IsTimeOut = true,
             };
+        }
+    }
+
+    /// <summary>
+    /// Takes the lock's entry. While a new node has no slots yet, the members may disagree on the lock's leader. That must not end an
+    /// application which takes a lock at its start.
+    /// </summary>
+    private async ValueTask<CacheLock?> AskAsync(LockCall call, bool outlastsStart, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            var isStarting = outlastsStart && locks.Quorum.IsStarting;
+            try
+            {
+                return call.WaitAtMost > TimeSpan.Zero
+                    ? await WaitInLineAsync(call, cancellationToken).ConfigureAwait(false)
+                    : await AskOnceAsync(call, cancellationToken).ConfigureAwait(false);
+            }
+            catch (DistCacheUnavailableException exception) when (isStarting && exception.IsTimeOut)
+            {
+                await _time.DelayAsync(StartRetry, cancellationToken).ConfigureAwait(false);
+            }
         }
     }
 

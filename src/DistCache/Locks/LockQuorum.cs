@@ -123,6 +123,9 @@ internal sealed class LockQuorum(
     public Task WaitForFirstElectorateAsync(CancellationToken cancellationToken) =>
         NeedsMajority ? majority.FirstElectorate.WaitAsync(cancellationToken) : Task.CompletedTask;
 
+    /// <inheritdoc cref="FirstElectorate.IsSettling"/>
+    public bool IsStarting => NeedsMajority && majority.FirstElectorate.IsSettling;
+
     /// <summary>The voters alone keep a second holder out, so a lock need not wait for saved files that may have its entry.</summary>
     public bool ReliesOnVotersAlone => NeedsMajority && MinimumMembers == 1;
 

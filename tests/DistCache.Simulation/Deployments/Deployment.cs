@@ -97,7 +97,7 @@ internal sealed class Deployment : IDisposable
     /// <summary>Fails if any promise was broken so far.</summary>
     public void Check()
     {
-        Locks.Singleton.Violations.Concat(Locks.Turns.Violations).ToList().ForEach(what => Findings.Add(Cause.SecondHolder, what));
+        Locks.Violations.ToList().ForEach(what => Findings.Add(Cause.SecondHolder, what));
         Simulation.Trace.Errors.ForEach(what => Findings.Add(Cause.Error, what));
         Findings.Check();
         Assert.That(Ledger.Confirmed, Is.Positive, () => $"No read has returned an entry. {Simulation.Describe()}");

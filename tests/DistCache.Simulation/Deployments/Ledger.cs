@@ -1,3 +1,5 @@
+using System.Text;
+using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Protocol;
 
@@ -5,10 +7,12 @@ namespace DistCache.Simulation.Deployments;
 
 /// <summary>
 /// Judges reads by what the processes really hold. The values of a key rise, and a miss counts as the value 0. A read owes its caller each
-/// value that was acknowledged before it began, with three exceptions:
+/// value that was acknowledged before it began, with four exceptions:
 /// <list type="bullet">
 /// <item>A fault has ended the last process that held the value.</item>
-/// <item>All processes that hold the value are declared dead, are unknown to the reader, or have only just returned.</item>
+/// <item>All processes that hold the value are declared dead, are unknown to the reader, or have only just returned. Or saved
+/// files that may have the key still wait or are being loaded.</item>
+/// <item>All of them stall, and an owner that still imports returns an older copy. A miss is wrong even then.</item>
 /// <item>The value was written during a stall or a split that has only just ended, or still lasts.</item>
 /// </list>
 /// </summary>
@@ -46,6 +50,13 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
     {
         var start = simulation.Elapsed;
         var copies = platform.Running.Select(holder => (Holder: holder, Value: HeldBy(holder, key))).ToArray();
+        var slot = Slot.Of(Encoding.UTF8.GetBytes(key));
+        var doFilesWait = platform.Running.Any(instance => instance.Cache.Engine.Context.Routing.Files.MayHaveKeysOf(slot));
+        var loading = Array.FindAll(platform.Running, instance =>
+            instance.Cache.Engine.Seams.Disk is not null && (doFilesWait || !instance.Cache.HasStarted)
+        );
+        var isAnyImporting = platform.Running.Any(static instance => !instance.Cache.Engine.Context.Routing.Current.Import.IsComplete);
+        var stalled = Array.FindAll(platform.Running, instance => isAnyImporting && instance.Life.IsPaused);
         return value =>
         {
             var acknowledged = Acknowledged(key, Horizon(start)).ToArray();
@@ -58,7 +69,9 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
             foreach (var owed in acknowledged.Where(entry => entry.Value > (value ?? 0)))
             {
                 var holders = copies.Where(copy => copy.Value >= owed.Value).Select(static copy => copy.Holder).ToArray();
-                var witness = Array.Find(holders, holder => IsCountedOn(holder, reader, start));
+                var witness = Array.Find([.. holders.Except(loading).Except(value is null ? [] : stalled)], holder =>
+                    IsCountedOn(holder, reader, start)
+                );
                 if (holders.Length == 0 || witness is not null)
                 {
                     findings.Add(

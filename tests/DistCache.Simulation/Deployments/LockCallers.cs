@@ -18,6 +18,7 @@ internal sealed class LockCallers
 
     private readonly Deployment _deployment;
     private readonly Queue<(string Name, TimeSpan Since)> _released = [];
+    private string[]? _violationsWhilePromised;
     private int _names;
 
     public LockCallers(Deployment deployment)
@@ -36,6 +37,12 @@ internal sealed class LockCallers
     public Dictionary<Life, (TimeSpan Took, string? Refusal)> FirstCalls { get; } = [];
 
     private Simulation Simulation => _deployment.Simulation;
+
+    /// <summary>Each second holder and each token that has not risen, for as long as the guarantees rule them out.</summary>
+    public IEnumerable<string> Violations => _violationsWhilePromised ?? Singleton.Violations.Concat(Turns.Violations);
+
+    /// <summary>The faults have led to a case in which the guarantees allow a second holder. All other checks go on.</summary>
+    public void EndPromiseOfOneHolder() => _violationsWhilePromised ??= [.. Violations];
 
     public void Join(Instance instance)
     {

@@ -109,6 +109,9 @@ internal sealed class Platform(Simulation simulation, Shape shape, HeadlessServi
         {
             pod.IsOver = true;
             Crash(pod, isMachineOff: true);
+
+            // A pod without a process dies too: its address is silent until the source drops it.
+            _deaths[pod] = _deaths.GetValueOrDefault(pod) ?? troubles.Begin(TroubleKind.Death);
             simulation.Network.Detach(pod.Address);
         }
 

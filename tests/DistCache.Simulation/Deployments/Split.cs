@@ -82,6 +82,23 @@ internal sealed class Split
             _deployment.Service.Remove(pod);
             pod.IsTerminating |= replaces;
         }
+
+        _deployment.Platform.Ended += (_, _) => NoteIfForgotten();
+        NoteIfForgotten();
+    }
+
+    /// <summary>
+    /// The guarantees end where servers start behind a partition and reach none that knows the voters, and the source has dropped the
+    /// other side: nothing tells these servers that the other side exists.
+    /// </summary>
+    private void NoteIfForgotten()
+    {
+        var listed = _deployment.Platform.Running.Where(instance => !IsCutOff(instance.Pod));
+        var states = listed.Select(static instance => instance.Cache.Engine.Locks.Majority.Voter.State);
+        if (!IsHealed && states.All(static state => state is { Electorate: null, Gone: [] }))
+        {
+            _deployment.Locks.EndPromiseOfOneHolder();
+        }
     }
 
     private bool IsCutOff(Pod pod) => _cutOff.Contains(pod);

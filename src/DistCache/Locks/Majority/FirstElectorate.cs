@@ -18,12 +18,29 @@ internal sealed class FirstElectorate(NodeContext context, MajorityVotes votes, 
     /// </summary>
     public static readonly TimeSpan ExtendedLimit = TimeSpan.FromMinutes(3);
 
+    /// <summary>Further changes of the members postpone a new slot map for at most 9 s.</summary>
+    private static readonly TimeSpan LongestSettling = TimeSpan.FromSeconds(10);
+
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(200);
 
     private readonly Lock _lock = new();
     private long? _joinedAt;
     private volatile bool _hasJoinedAlone;
     private Task? _wait;
+
+    /// <summary>This node has joined only seconds ago, and the slot map does not have all members yet.</summary>
+    public bool IsSettling
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _joinedAt is { } joinedAt
+                    && context.Time.GetElapsedTime(joinedAt) < LongestSettling
+                    && !context.Routing.Current.Waiting.IsEmpty;
+            }
+        }
+    }
 
     public void Join()
     {
