@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154 # The script "run" sets $work.
 # Builds the images from this checkout into one archive, $work/images.tar, without a container engine.
 
-# Some twenty pods share the machine's cores, so none of them optimizes its precompiled code or spins while it waits.
+# A dozen pods share the machine's cores, so none of them optimizes its precompiled code or spins while it waits.
 frugal=(DOTNET_TC_CallCountingDelayMs=FFFFFF DOTNET_TieredPGO=0 DOTNET_EnableWriteXorExecute=0 DOTNET_gcServer=0
     DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0)
 

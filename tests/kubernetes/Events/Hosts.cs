@@ -32,6 +32,23 @@ internal static class Hosts
         await SignalAsync("KILL", ids);
     }
 
+    /// <summary>Leaves the pods only the routes to each other and to this program, and takes DNS from them.</summary>
+    public static async Task CutOffAsync(Pod[] pods)
+    {
+        foreach (var pod in pods)
+        {
+            string[] commands =
+            [
+                "rule add ipproto udp dport 53 blackhole",
+                "rule add ipproto tcp dport 53 blackhole",
+                "route add 198.18.0.1 dev eth0",
+                .. pods.Where(other => other != pod).Select(static other => $"route add {other.Address} dev eth0"),
+                "route delete 198.18.0.0/16",
+            ];
+            await Command.RunAsync($"nsenter --target {ProcessOf(pod)} --net ip -batch -", string.Join('\n', commands));
+        }
+    }
+
     /// <summary>Makes local volumes that belong to root, as new volumes do, for the claims "data-NAME-0" to "data-NAME-2".</summary>
     public static async Task ProvideVolumesAsync(Namespace space, string statefulSet)
     {
@@ -63,5 +80,6 @@ internal static class Hosts
         return int.Parse(File.ReadLines(Path.Combine(cgroup, "cgroup.procs")).Single(), CultureInfo.InvariantCulture);
     }
 
-    private static Task<string> SignalAsync(string signal, int[] ids) => Command.RunAsync("bash", $"kill -{signal} {string.Join(' ', ids)}");
+    private static Task<string> SignalAsync(string signal, int[] ids) =>
+        Command.RunAsync("bash", $"kill -{signal} {string.Join(' ', ids)}");
 }

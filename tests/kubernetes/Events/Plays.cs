@@ -11,6 +11,7 @@ internal static class Plays
         ["host-dies"] = HostDiesAsync,
         ["crash-loop"] = static (space, visitors) => CrashLoopAsync(space, visitors, "shop:crashes-unready", Keeps.Always),
         ["late-crash-loop"] = static (space, visitors) => CrashLoopAsync(space, visitors, "shop:crashes-ready", Keeps.Nothing),
+        ["split"] = SplitAsync,
         ["servers-return"] = ServersReturnAsync,
         ["older-of-two"] = OlderOfTwoAsync,
         ["rolling-update"] = RollingUpdateAsync,
@@ -77,6 +78,24 @@ internal static class Plays
         return await visitors.ExpectRecoveryAsync(3);
     }
 
+    /// <summary>DNS drops the majority, which still runs behind a partition. Without its label, a pod leaves its Service and is replaced.</summary>
+    private static async Task<string> SplitAsync(Namespace space, Visitors visitors)
+    {
+        var pods = await DeployAsync(space, Manifests.Shop, 3);
+        await visitors.StartAsync(pods, Keeps.Nothing);
+        var strays = pods[..2];
+        visitors.Watch(strays);
+
+        await Hosts.CutOffAsync(strays);
+        await space.PlayAsync($"label pod {strays[0].Name} {strays[1].Name} app-");
+        await space.WaitUntilDnsDropsAsync(strays);
+        var recovery = await visitors.ExpectRecoveryAsync(3);
+
+        // A second holder would have gone unnoticed if these pods did not answer.
+        await Task.WhenAll(strays.Select(ShopClient.HoldingsAsync));
+        return recovery;
+    }
+
     private static async Task<string> ThreeToOneAsync(Namespace space, Visitors visitors)
     {
         var pods = await DeployAsync(space, Manifests.Shop, 3);
@@ -84,14 +103,11 @@ internal static class Plays
         await visitors.StartAsync(pods, Keeps.Nothing);
 
         space.Say($"SIGKILL for {pods[0].Name} and {pods[1].Name}.");
-        await Hosts.KillAsync(
-            pods[..2],
-            async () =>
-            {
-                await space.PlayAsync("scale deployment/shop --replicas=1");
-                await space.KubectlAsync($"wait --for=jsonpath={{.metadata.deletionTimestamp}} pod/{pods[0].Name} pod/{pods[1].Name}");
-            }
-        );
+        await Hosts.KillAsync(pods[..2], async () =>
+        {
+            await space.PlayAsync("scale deployment/shop --replicas=1");
+            await space.KubectlAsync($"wait --for=jsonpath={{.metadata.deletionTimestamp}} pod/{pods[0].Name} pod/{pods[1].Name}");
+        });
         await space.WaitUntilDnsDropsAsync(pods[..2]);
         return await visitors.ExpectRecoveryAsync(1);
     }
@@ -99,7 +115,9 @@ internal static class Plays
     private static async Task<string> ServersReturnAsync(Namespace space, Visitors visitors)
     {
         var secret = RandomSecret();
-        var peerSecret = await Command.RunAsync($"env DistCache__Secret={secret} {Hosts.Folder}/layers/distcache/app/DistCache.Server secret --peer");
+        var peerSecret = await Command.RunAsync(
+            $"env DistCache__Secret={secret} {Hosts.Folder}/layers/distcache/app/DistCache.Server secret --peer"
+        );
         await space.KubectlAsync(
             $"create secret generic distcache --from-literal=secret={peerSecret} "
                 + $"--from-literal=redis={RandomSecret()} --from-literal=http={RandomSecret()}"

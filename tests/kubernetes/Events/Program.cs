@@ -15,8 +15,8 @@ if (args.Contains("--list"))
 }
 
 // On two cores more events would starve each other, and so would pods of several events that start at the same moment.
-using var lanes = new SemaphoreSlim(5);
-var pause = TimeSpan.FromSeconds(15);
+using var lanes = new SemaphoreSlim(3);
+var pause = TimeSpan.FromSeconds(20);
 var results = await Task.WhenAll(names.Select(PlayAsync));
 Console.WriteLine();
 foreach (var (_, line) in results)
@@ -38,7 +38,7 @@ async Task<(bool HasPassed, string Line)> PlayAsync(string name, int position)
         await space.CreateAsync();
         await using var visitors = new Visitors(space);
         var outcome = await Plays.All[name](space, visitors);
-        space.Say("Passed.");
+        space.Say($"Passed. {outcome}");
         return (true, $"Passed: {name}. {outcome}");
     }
     catch (Exception exception)

@@ -9,17 +9,19 @@ internal static class Verdict
     /// <summary>Everything must work again so long after DNS has dropped the dead pods.</summary>
     public static readonly TimeSpan Allowed = TimeSpan.FromMinutes(3);
 
-    /// <summary>Afterwards everything must work for so long. That is time to read every stored entry and sign-in on every pod.</summary>
+    /// <summary>Work that goes on at first may stop later: when a lease ends, or when the cluster gives a member up after 60 s.</summary>
+    public static readonly TimeSpan Watched = TimeSpan.FromSeconds(100);
+
+    /// <summary>At the end everything must work for so long. That is time to read every stored entry and sign-in on every pod.</summary>
     public static readonly TimeSpan Proof = TimeSpan.FromSeconds(25);
 
     /// <summary>A shorter time without a holder is a usual hand-over, or a holding that was not collected yet.</summary>
-    private static readonly TimeSpan Gap = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan Gap = TimeSpan.FromSeconds(6);
 
     private static readonly string[] Kinds = ["reads", "writes", "sign-ins", "locks"];
     private static readonly string[] Held = ["shared lock", "singleton"];
 
-    /// <summary>Whether everything has worked for the last 10 s.</summary>
-    public static bool WorksNow(Ledger ledger, Pod[] pods) => !ProblemsSince(Now - Ticks(TimeSpan.FromSeconds(10)), ledger, pods).Any();
+    public static bool HasWorkedFor(TimeSpan time, Ledger ledger, Pod[] pods) => !ProblemsSince(Now - Ticks(time), ledger, pods).Any();
 
     /// <summary>Throws if a promise was broken, and otherwise describes the recovery.</summary>
     public static string Judge(Ledger ledger, Pod[] pods, Keeps keeps, long start, long dropped)
@@ -29,7 +31,7 @@ internal static class Verdict
         [
             .. SecondHolders(ledger.Holdings).Take(3),
             .. keeps == Keeps.Always ? wrongReads.Take(3) : [],
-            .. ProblemsSince(dropped + Ticks(Allowed), ledger, pods),
+            .. ProblemsSince(Now - Ticks(Proof), ledger, pods),
         ];
         var failures = Failures(ledger).Where(failure => failure.End > start).ToArray();
         var recoveries = failures

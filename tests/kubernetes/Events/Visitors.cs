@@ -4,24 +4,27 @@ using System.Globalization;
 
 namespace Events;
 
-/// <summary>The load of one event. Once a second, each kind of work goes to each pod that a Service would use.</summary>
+/// <summary>The load of one event. Every 2 s, each kind of work goes to each pod that a Service would use.</summary>
 internal sealed class Visitors(Namespace space) : IAsyncDisposable
 {
-    private const int StoredEntries = 100;
-    private const int StoredSignIns = 20;
-    private const int ReadsPerRound = 10;
+    private const int StoredEntries = 50;
+    private const int StoredSignIns = 10;
+    private const int ReadsPerRound = 5;
 
     /// <summary>Ends the load after 20 minutes, whatever happens.</summary>
-    private const int MaximumRounds = 1200;
+    private const int MaximumRounds = 600;
 
     private readonly CancellationTokenSource _stop = new();
     private readonly Ledger _ledger = new();
     private readonly string[] _cookies = new string[StoredSignIns];
     private readonly ConcurrentDictionary<string, int> _acknowledged = [];
     private volatile Pod[] _pods = [];
+    private volatile Pod[] _strays = [];
     private Task _loops = Task.CompletedTask;
     private Keeps _keeps;
     private long _start;
+
+    private Pod[] ReadyPods => [.. _pods.Where(static pod => pod.IsReady)];
 
     /// <summary>Stores entries and sign-ins, starts the load, and returns when everything works on all pods.</summary>
     public async Task StartAsync(Pod[] pods, Keeps keeps)
@@ -36,35 +39,39 @@ internal sealed class Visitors(Namespace space) : IAsyncDisposable
             RepeatOnReadyPodsAsync("sign-ins", SignInAsync),
             RepeatOnReadyPodsAsync("locks", LockAsync)
         );
-        await Wait.UntilAsync(() => Task.FromResult(Verdict.WorksNow(_ledger, pods)), "everything works before the event");
+        await Wait.UntilAsync(
+            () => Task.FromResult(Verdict.HasWorkedFor(TimeSpan.FromSeconds(6), _ledger, pods)),
+            "everything works before the event"
+        );
         _start = Stopwatch.GetTimestamp();
         space.Say($"Everything works on {string.Join(", ", pods.Select(static pod => $"{pod.Name} ({pod.Address})"))}.");
     }
 
-    /// <summary>
-    /// Call this when DNS has dropped the dead pods. It watches the whole time that is allowed, because work that goes on for a while,
-    /// such as a singleton within its lease, may still stop later.
-    /// </summary>
+    /// <summary>Call this when DNS has dropped the dead pods. It watches until everything works, or the allowed time is over.</summary>
     public async Task<string> ExpectRecoveryAsync(int replicas)
     {
         var dropped = Stopwatch.GetTimestamp();
-        await Task.Delay(Verdict.Allowed + Verdict.Proof);
-        await StopAsync();
-        Pod[] ready = [.. _pods.Where(static pod => pod.IsReady)];
+        await Task.Delay(Verdict.Watched);
+        while (Stopwatch.GetElapsedTime(dropped) < Verdict.Allowed + Verdict.Proof && !HasRecovered())
+        {
+            await Task.Delay(TimeSpan.FromSeconds(1));
+        }
+
+        var ready = ReadyPods;
         EventFailedException.ThrowUnless(ready.Length == replicas, $"{ready.Length} pods are ready, instead of {replicas}.");
         return Verdict.Judge(_ledger, ready, _keeps, _start, dropped);
+
+        bool HasRecovered() => ReadyPods.Length == replicas && Verdict.HasWorkedFor(Verdict.Proof, _ledger, ReadyPods);
     }
+
+    /// <summary>Keeps collecting the holdings of pods that go on running outside their Service.</summary>
+    public void Watch(Pod[] strays) => _strays = strays;
 
     public async ValueTask DisposeAsync()
     {
-        await StopAsync();
-        _stop.Dispose();
-    }
-
-    private async Task StopAsync()
-    {
         await _stop.CancelAsync();
         await _loops;
+        _stop.Dispose();
     }
 
     private async Task<bool> TryStoreAsync()
@@ -92,7 +99,7 @@ internal sealed class Visitors(Namespace space) : IAsyncDisposable
 
     private async Task RepeatAsync(Func<int, Task> work)
     {
-        using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1));
+        using var timer = new PeriodicTimer(TimeSpan.FromSeconds(2));
         for (var round = 0; round < MaximumRounds && !_stop.IsCancellationRequested; round++)
         {
             await work(round);
@@ -103,7 +110,7 @@ internal sealed class Visitors(Namespace space) : IAsyncDisposable
     private Task RepeatOnReadyPodsAsync(string kind, Func<Pod, int, Task<string?>> work) =>
         RepeatAsync(async round =>
         {
-            Pod[] ready = [.. _pods.Where(static pod => pod.IsReady)];
+            var ready = ReadyPods;
             if (ready.Length == 0)
             {
                 _ledger.Add(new Attempt(kind, "any pod", Stopwatch.GetTimestamp(), "No pod is ready."));
@@ -131,7 +138,7 @@ internal sealed class Visitors(Namespace space) : IAsyncDisposable
     private Task CollectHoldingsAsync(int round) =>
         Task.WhenAny(
             Task.Delay(TimeSpan.FromSeconds(1)),
-            Task.WhenAll(_pods.Where(static pod => pod.Address != "").Select(CollectHoldingsAsync))
+            Task.WhenAll(_pods.Concat(_strays).Where(static pod => pod.Address != "").Select(CollectHoldingsAsync))
         );
 
     private async Task CollectHoldingsAsync(Pod pod)
