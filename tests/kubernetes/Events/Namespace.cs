@@ -11,7 +11,7 @@ internal sealed class Namespace(string name)
 {
     private static readonly Stopwatch Clock = Stopwatch.StartNew();
 
-    // Lists are asked for every second, so they go through "kubectl proxy" instead of a new process.
+    // Lists are asked for all the time, so they go through "kubectl proxy" instead of a new process.
     private static readonly HttpClient Api = new() { BaseAddress = new Uri("http://127.0.0.1:8001") };
 
     public string Name => name;

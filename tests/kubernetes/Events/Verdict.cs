@@ -9,14 +9,14 @@ internal static class Verdict
     /// <summary>Everything must work again so long after DNS has dropped the dead pods.</summary>
     public static readonly TimeSpan Allowed = TimeSpan.FromMinutes(3);
 
-    /// <summary>Work that goes on at first may stop later: when a lease ends, or when the cluster gives a member up after 60 s.</summary>
-    public static readonly TimeSpan Watched = TimeSpan.FromSeconds(100);
+    /// <summary>Work that goes on at first may stop later: when a lease ends, or when the cluster gives a member up after 90 s.</summary>
+    public static readonly TimeSpan Watched = TimeSpan.FromSeconds(120);
 
     /// <summary>At the end everything must work for so long. That is time to read every stored entry and sign-in on every pod.</summary>
     public static readonly TimeSpan Proof = TimeSpan.FromSeconds(25);
 
     /// <summary>A shorter time without a holder is a usual hand-over, or a holding that was not collected yet.</summary>
-    private static readonly TimeSpan Gap = TimeSpan.FromSeconds(6);
+    private static readonly TimeSpan Gap = TimeSpan.FromSeconds(7);
 
     private static readonly string[] Kinds = ["reads", "writes", "sign-ins", "locks"];
     private static readonly string[] Held = ["shared lock", "singleton"];

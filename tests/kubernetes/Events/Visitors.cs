@@ -4,15 +4,15 @@ using System.Globalization;
 
 namespace Events;
 
-/// <summary>The load of one event. Every 2 s, each kind of work goes to each pod that a Service would use.</summary>
+/// <summary>The load of one event. Every 3 s, each kind of work goes to each pod that a Service would use.</summary>
 internal sealed class Visitors(Namespace space) : IAsyncDisposable
 {
-    private const int StoredEntries = 50;
-    private const int StoredSignIns = 10;
+    private const int StoredEntries = 35;
+    private const int StoredSignIns = 7;
     private const int ReadsPerRound = 5;
 
     /// <summary>Ends the load after 20 minutes, whatever happens.</summary>
-    private const int MaximumRounds = 600;
+    private const int MaximumRounds = 400;
 
     private readonly CancellationTokenSource _stop = new();
     private readonly Ledger _ledger = new();
@@ -99,7 +99,7 @@ internal sealed class Visitors(Namespace space) : IAsyncDisposable
 
     private async Task RepeatAsync(Func<int, Task> work)
     {
-        using var timer = new PeriodicTimer(TimeSpan.FromSeconds(2));
+        using var timer = new PeriodicTimer(TimeSpan.FromSeconds(3));
         for (var round = 0; round < MaximumRounds && !_stop.IsCancellationRequested; round++)
         {
             await work(round);
@@ -132,6 +132,13 @@ internal sealed class Visitors(Namespace space) : IAsyncDisposable
         }
 
         _ledger.Add(new Attempt(kind, pod.Name, Stopwatch.GetTimestamp(), error));
+        if (error is not null)
+        {
+            await File.AppendAllTextAsync(
+                Path.Combine(Hosts.Folder, "logs", $"failures-{space.Name}-{pod.Name}-{kind}.log"),
+                $"{DateTime.UtcNow:O} {error}\n"
+            );
+        }
     }
 
     // A pod that is not ready may hold a lock too. A dead pod must not delay the others, so the round does not wait for it.

@@ -12,7 +12,7 @@ internal static class Wait
         while (!await condition())
         {
             EventFailedException.ThrowUnless(clock.Elapsed < Patience, $"Waited {Patience.TotalSeconds} s in vain until {what}.");
-            await Task.Delay(TimeSpan.FromSeconds(1));
+            await Task.Delay(TimeSpan.FromSeconds(2));
         }
     }
 }

@@ -6,7 +6,7 @@ namespace Shop;
 /// <summary>Competes with all other pods for one lock, so that the lock has a holder nearly all the time.</summary>
 internal sealed class Billing(IDistCache cache, Holdings holdings) : BackgroundService
 {
-    private static readonly TimeSpan Turn = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Turn = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)

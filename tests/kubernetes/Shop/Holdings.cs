@@ -6,8 +6,8 @@ namespace Shop;
 /// <summary>Records when this process holds a lock or runs the singleton.</summary>
 internal sealed class Holdings
 {
-    private const int RecentCount = 20;
-    private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(100);
+    private const int RecentCount = 8;
+    private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(250);
 
     private readonly ConcurrentDictionary<(string Name, long From), Holding> _holdings = [];
 
