@@ -50,9 +50,10 @@ internal sealed class LockCalls(
     Action<int> countLocks
 )
 {
-    /// <summary>A quorum that works answers within this time.</summary>
-    private static readonly TimeSpan PromptCheck = TimeSpan.FromMilliseconds(100);
+    /// <summary>Longer than a failing confirmation takes, and than the longest pause between the attempts of a release.</summary>
+    private static readonly TimeSpan LongestDoubt = TimeSpan.FromSeconds(1.5);
 
+    private static readonly BackOff DoubtDelays = new(TimeSpan.FromMilliseconds(5), TimeSpan.FromMilliseconds(200));
     private static readonly TimeSpan StartRetry = TimeSpan.FromMilliseconds(100);
 
     private readonly TimeProvider _time = context.Time;
@@ -74,15 +75,9 @@ internal sealed class LockCalls(
         }
 
         var held = await AskAsync(call, outlastsStart: renewing is { WaitForFirstVoters: true }, cancellationToken).ConfigureAwait(false);
-        if (held is not null || !call.IsRenewing || !locks.Quorum.IsNeeded)
-        {
-            return held;
-        }
-
-        // If the quorum has come back only during the check, the caller that had the entry has failed meanwhile.
-        var checkedAt = _time.GetTimestamp();
-        await ThrowIfHolderIsInDoubtAsync(key, cancellationToken).ConfigureAwait(false);
-        return _time.GetElapsedTime(checkedAt) > PromptCheck ? await AskOnceAsync(call, cancellationToken).ConfigureAwait(false) : null;
+        return held is null && call.IsRenewing && locks.Quorum.IsNeeded
+            ? await MakeSureOfHolderAsync(call, cancellationToken).ConfigureAwait(false)
+            : held;
     }
 
     /// <summary>Gives a held lock the lease that <paramref name="acquire"/> names.</summary>
@@ -168,11 +163,38 @@ internal sealed class LockCalls(
         );
 
     /// <summary>
-    /// The lock's entry does not prove that somebody holds the lock. Without a quorum, it may belong to a caller that is only asking for
-    /// its confirmation. While an owner of the entry is silent, it may belong to a call that has failed, and whose release waits for that
-    /// owner.
+    /// A lock's entry does not prove that somebody holds the lock. It may belong to a caller that is only asking for its confirmation, or
+    /// to a failed call whose release is still on its way. So if the voters know no holder, this call tries again for a moment. An entry
+    /// that outlasts that while all its owners answer is a lock with a fixed lease.
     /// </summary>
-    private async Task ThrowIfHolderIsInDoubtAsync(byte[] key, CancellationToken cancellationToken)
+    /// <returns>The lock if it has become free; null if somebody holds it.</returns>
+    private async Task<CacheLock?> MakeSureOfHolderAsync(LockCall call, CancellationToken cancellationToken)
+    {
+        var startedAt = _time.GetTimestamp();
+        for (var retries = 0; ; retries++)
+        {
+            var result = await _time.Rejoin(locks.Quorum.ProbeAsync(call.Key).WaitAsync(cancellationToken)).ConfigureAwait(false);
+            if (result != Confirmation.Confirmed)
+            {
+                return result == Confirmation.Held ? null : throw FailureOf(result);
+            }
+
+            if (!locks.Quorum.NeedsMajority || (retries > 0 && _time.GetElapsedTime(startedAt) > LongestDoubt))
+            {
+                await ThrowIfReleaseMayWaitAsync(call.Key, cancellationToken).ConfigureAwait(false);
+                return null;
+            }
+
+            await _time.DelayAsync(DoubtDelays.DelayAfter(retries), cancellationToken).ConfigureAwait(false);
+            if (await AskOnceAsync(call, cancellationToken).ConfigureAwait(false) is { } held)
+            {
+                return held;
+            }
+        }
+    }
+
+    /// <summary>The release of a failed call waits for as long as an owner of the lock's entry is silent.</summary>
+    private async Task ThrowIfReleaseMayWaitAsync(byte[] key, CancellationToken cancellationToken)
     {
         var (routing, wasReleasePending) = (context.Routing.Current, locks.Coordinator.IsReleasePending(key));
         var owners = routing.SlotMap.Owners(Slot.Of(key)).ToArray().Select(index => routing[index]);
@@ -181,12 +203,6 @@ internal sealed class LockCalls(
             where !routing.IsSelf(owner) && owner.IsLive
             select context.PeerClient.PingAsync(owner, routing, context.Replication.Timeouts.VoterReply).AsTask()
         );
-        var result = await _time.Rejoin(locks.Quorum.ProbeAsync().WaitAsync(cancellationToken)).ConfigureAwait(false);
-        if (result != Confirmation.Confirmed)
-        {
-            throw FailureOf(result);
-        }
-
         var replies = await _time.Rejoin(pings.WaitAsync(cancellationToken)).ConfigureAwait(false);
         if (wasReleasePending || Array.Exists(replies, static reply => reply is PeerFault))
         {

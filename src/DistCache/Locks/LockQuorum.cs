@@ -37,8 +37,12 @@ internal sealed record LockClaim(ulong Lock, ulong Holder, bool NeedsMajority)
     /// <summary>The lineage of the electorate that was asked to confirm the claim; 0 before that.</summary>
     public ulong Lineage { get; set; }
 
-    /// <summary>All probes have the same holder, so none refuses another.</summary>
-    public static LockClaim ForProbe(bool needsMajority) => new(Lock: 0, Holder: 0, needsMajority);
+    /// <summary>
+    /// A claim that only asks. All probes have the same holder, so none refuses another, and voters keep no record of them.
+    /// </summary>
+    public bool IsProbe => Holder == 0;
+
+    public static LockClaim ForProbe(ulong lockHash, bool needsMajority) => new(lockHash, Holder: 0, needsMajority);
 }
 
 /// <summary>
@@ -116,8 +120,18 @@ internal sealed class LockQuorum(
             : confirmation;
     }
 
-    /// <summary>Finds out whether this node could have a lock confirmed now.</summary>
-    public Task<Confirmation> ProbeAsync() => ConfirmAsync(LockClaim.ForProbe(NeedsMajority), TimeSpan.Zero, isRenewal: false);
+    /// <summary>Finds out whether this node could have a lock confirmed now. Only voters also say whether the lock has a holder.</summary>
+    public async Task<Confirmation> ProbeAsync(byte[] key)
+    {
+        // Witnesses do record a probe, so it must not name a real lock.
+        var claim = LockClaim.ForProbe(lockHash: 0, NeedsMajority);
+        var result = NeedsWitnesses(claim)
+            ? await AskWitnessesAsync(claim, TimeSpan.Zero, isRenewal: false).ConfigureAwait(false)
+            : Confirmation.Confirmed;
+        return result == Confirmation.Confirmed && claim.NeedsMajority
+            ? await majority.Votes.ProbeAsync(StableHash.Compute(key)).ConfigureAwait(false)
+            : result;
+    }
 
     /// <inheritdoc cref="FirstElectorate.WaitAsync"/>
     public Task WaitForFirstElectorateAsync(CancellationToken cancellationToken) =>

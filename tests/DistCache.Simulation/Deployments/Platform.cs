@@ -71,6 +71,8 @@ internal sealed class Platform(Simulation simulation, Shape shape, HeadlessServi
 
         if (pod.Instance is not { } instance)
         {
+            // The nodes cannot tell a listed pod that never started from one that runs behind a split.
+            _deaths[pod] = _deaths.GetValueOrDefault(pod) ?? troubles.Begin(TroubleKind.Death);
             Delete(pod);
             return;
         }

@@ -36,7 +36,7 @@ internal sealed class MajorityVotes(NodeContext context, LocalVoter localVoter, 
     public async Task<Confirmation> ConfirmAsync(LockClaim claim, TimeSpan duration, bool isRenewal)
     {
         var startedAt = context.Time.GetTimestamp();
-        var milliseconds = (int)Math.Ceiling((duration + LongestAttempt).TotalMilliseconds);
+        var milliseconds = claim.IsProbe ? 0 : (int)Math.Ceiling((duration + LongestAttempt).TotalMilliseconds);
         var request = new VoteRequest(
             isRenewal ? WitnessAction.Renew : WitnessAction.Claim,
             0,
@@ -81,8 +81,9 @@ internal sealed class MajorityVotes(NodeContext context, LocalVoter localVoter, 
         }
     }
 
-    /// <summary>Finds out whether the voters confirm locks now, with a claim that conflicts with no other.</summary>
-    public Task<Confirmation> ProbeAsync() => ConfirmAsync(LockClaim.ForProbe(needsMajority: true), TimeSpan.Zero, isRenewal: false);
+    /// <summary>Finds out whether the voters confirm locks now, and whether they know a holder of this lock.</summary>
+    public Task<Confirmation> ProbeAsync(ulong lockHash = 0) =>
+        ConfirmAsync(LockClaim.ForProbe(lockHash, needsMajority: true), TimeSpan.Zero, isRenewal: false);
 
     /// <summary>Tells all servers to forget the holder, since any of them may be about to get a copy of its record.</summary>
     /// <returns>Whether a quorum has answered.</returns>
