@@ -150,7 +150,14 @@ internal sealed class NearClusterTests
         Action<DistCacheOptions>? configure = null
     )
     {
-        _cluster = await TestCluster.StartAsync(2, services => services.AddDistCache(options => configure?.Invoke(options)), token);
+        _cluster = await TestCluster.StartAsync(2, services => services.AddDistCache(Configure), token);
         return (_cluster[0].Cache, _cluster[1].Cache);
+
+        // The reader is a replica too. Once it had the lease for replica reads, it would never use a near copy again.
+        void Configure(DistCacheOptions options)
+        {
+            options.Replication.ReplicaReads = false;
+            configure?.Invoke(options);
+        }
     }
 }
