@@ -27,6 +27,9 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
     /// <summary>The sides of a split dial each other every 10 s, and then need the settle window.</summary>
     private static readonly TimeSpan AfterSplit = TimeSpan.FromSeconds(15);
 
+    /// <summary>Too short for the cluster to notice the first of two crashes and to restore its copies.</summary>
+    private static readonly TimeSpan SameMoment = TimeSpan.FromSeconds(1);
+
     private readonly Dictionary<string, List<Entry>> _entries = [];
     private readonly Dictionary<(Life Viewer, NodeIdentity Member), TimeSpan> _returns = [];
     private int _lastValue;
@@ -72,7 +75,7 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
                 var witness = Array.Find([.. holders.Except(loading).Except(value is null ? [] : stalled)], holder =>
                     IsCountedOn(holder, reader, start)
                 );
-                if (holders.Length == 0 || witness is not null)
+                if ((holders.Length == 0 && !owed.HasLostTwoHolders) || witness is not null)
                 {
                     findings.Add(
                         witness is null ? Cause.Loss
@@ -105,6 +108,11 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
         {
             var (lost, left) = (HeldBy(ended, key), survivors.Select(survivor => HeldBy(survivor, key)).DefaultIfEmpty().Max());
             entries.RemoveAll(entry => entry.Value > left && entry.Value <= lost);
+            foreach (var entry in entries.Where(entry => isKilled && entry.Value <= lost))
+            {
+                entry.HasLostTwoHolders |= simulation.Elapsed - entry.HolderKilledAt < SameMoment;
+                entry.HolderKilledAt = simulation.Elapsed;
+            }
         }
     }
 
@@ -152,5 +160,10 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
     internal sealed record Entry(int Value)
     {
         public TimeSpan AcknowledgedAt { get; set; } = Troubles.Never;
+
+        public TimeSpan? HolderKilledAt { get; set; }
+
+        /// <summary>A write survives only one crash. A former owner may drop a third copy, which it had handed off just before.</summary>
+        public bool HasLostTwoHolders { get; set; }
     }
 }
