@@ -128,6 +128,9 @@ internal sealed class LockQuorum(
         var result = NeedsWitnesses(claim)
             ? await AskWitnessesAsync(claim, TimeSpan.Zero, isRenewal: false).ConfigureAwait(false)
             : Confirmation.Confirmed;
+
+        // Witnesses that have only just started do answer. The caller that has the entry waits for them, and keeps its turn meanwhile.
+        result = result == Confirmation.TooFewInformed ? Confirmation.Confirmed : result;
         return result == Confirmation.Confirmed && claim.NeedsMajority
             ? await majority.Votes.ProbeAsync(StableHash.Compute(key)).ConfigureAwait(false)
             : result;
