@@ -1,3 +1,5 @@
+using System.Diagnostics;
+
 namespace DistCache.ClusterTests;
 
 /// <summary>
@@ -20,6 +22,9 @@ internal sealed class LongRunTests : ClusterTest
 
     /// <summary>A node takes a pause for one from here on: most of these pauses must be longer.</summary>
     private const string Timeout = "--DistCache:Replication:Timeout=00:00:03";
+
+    /// <summary>Longer than three settle windows of the profile Fast.</summary>
+    private static readonly TimeSpan LongestSettling = TimeSpan.FromSeconds(4);
 
     private static readonly TimeSpan Calm = TimeSpan.FromSeconds(1);
 
@@ -117,7 +122,18 @@ internal sealed class LongRunTests : ClusterTest
         }
 
         var ended = load.Elapsed;
-        await cluster.WaitUntilAgreedAsync(areAllOwners: false);
+        await WaitUntilHealedAsync(cluster);
         return new Fault(kind, index, began, ended, load.Elapsed);
+    }
+
+    /// <summary>
+    /// A restarted node gets its slots only after the settle window. A pause during that import would be a second fault, in which reads of
+    /// absent keys fail on all nodes. A node that still has no slots after the longest window is in quarantine, and imports nothing.
+    /// </summary>
+    private static async Task WaitUntilHealedAsync(Cluster cluster)
+    {
+        await cluster.WaitUntilAgreedAsync(areAllOwners: false);
+        var clock = Stopwatch.StartNew();
+        await cluster.WaitUntilAsync("no import is to come", () => cluster.IsAgreedAsync(areAllOwners: clock.Elapsed < LongestSettling));
     }
 }
