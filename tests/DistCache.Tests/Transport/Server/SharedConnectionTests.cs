@@ -102,9 +102,11 @@ internal sealed class SharedConnectionTests
         using var secondProxy = NewProxy();
         var strangers = Enumerable.Range(0, TransportLimits.StreamsPerConnection).Select(_ => Open([0], secondProxy)).ToList();
 
-        Assert.CatchAsync<HttpRequestException>(async () =>
-            await await Task.WhenAny(strangers.Select(static stranger => stranger.ReadStatusAsync()))
-        );
+        // A closed connection fails the response and cancels the request's body, and the client throws whichever comes first. The wait
+        // ends before a stream's own time limit, whose cancellation would look the same.
+        var first = Task.WhenAny(strangers.Select(static stranger => stranger.ReadStatusAsync())).WaitAsync(Patience.Time / 2);
+        var exception = Assert.CatchAsync(async () => await await first);
+        Assert.That(exception, Is.InstanceOf<HttpRequestException>().Or.InstanceOf<OperationCanceledException>());
 
         strangers.ForEach(static stranger => stranger.Dispose());
     }
