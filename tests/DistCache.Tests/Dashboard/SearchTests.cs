@@ -49,8 +49,12 @@ internal sealed class SearchTests
         using var second = NodeRegistration.BuildHost(first.Services.Address());
         await second.StartAsync(token);
         var node = second.Services.GetRequiredService<Node>().Caches.Entrance;
+
+        // The search calls a member unfinished for as long as that member imports.
         await Wait.UntilAsync(() =>
-            node.Topology.Current.Owners.Length == 2 && first.Services.GetRequiredService<Node>().Engine.Topology.Current.Owners.Length == 2
+            new[] { first, second }.All(static host =>
+                host.Services.GetRequiredService<Node>().Engine.Context.Routing.Current is { Owners.Length: 2, Import.IsComplete: true }
+            )
         );
         string[] keys = [.. Enumerable.Range(0, 200).Select(static i => $"key:{i:D3}")];
         await Task.WhenAll(keys.Select(key => second.Services.Cache().SetStringAsync(key, "v", token)));

@@ -37,8 +37,9 @@ internal sealed class KeySearch
         CancellationToken stop = default
     )
     {
+        // A member that still imports may lack keys. The import of a small cache ends in a moment, so it is worth waiting for.
+        var hasImported = await entries.HasImportedAsync(view, primary, patience: TimeLimit).ConfigureAwait(false);
         var (search, began) = (new KeySearch(prefix), time.GetTimestamp());
-        var hasImported = await entries.HasImportedAsync(view, primary, patience: TimeSpan.Zero).ConfigureAwait(false);
         ScanPosition? next = hasImported is null ? null : new ScanPosition(0, IsEnd: false);
         while (next is { IsEnd: false } page && time.GetElapsedTime(began) < TimeLimit && !stop.IsCancellationRequested)
         {
