@@ -112,6 +112,34 @@ internal sealed class MissScenarios
     }
 
     /// <summary>
+    /// A node that has begun alone owns all slots in its own slot map until the settle window is over. A member that returns
+    /// from a pause begins that window again, and the others write meanwhile without that node.
+    /// </summary>
+    [Test]
+    public void Read_OnANodeThatBeganAlone_WhileItsSlotMapIsPostponed_FindsTheClustersEntries([Range(1, 4)] int seed)
+    {
+        using var deployment = new ImportingCluster(servers: 3, seed);
+        var (cluster, simulation) = (deployment.Cluster, deployment.Simulation);
+        var loner = cluster.AddServer();
+        simulation.Network.Separates = (from, to) => (from == loner.Address) != (to == loner.Address);
+        loner.Start();
+        simulation.RunUntil(() => CacheOf(loner).HasStarted, TimeSpan.FromSeconds(20), "it starts alone");
+        simulation.Network.Separates = null;
+        var routing = CacheOf(loner).Engine.Context.Routing;
+        simulation.RunUntil(() => routing.Current.OtherServers.Length == 3, TimeSpan.FromMinutes(1), "it meets the cluster");
+        cluster.Nodes[1].Pause();
+        simulation.Run(TimeSpan.FromSeconds(2.8));
+        cluster.Nodes[1].Resume();
+        simulation.Run(TimeSpan.FromSeconds(0.1));
+        cluster.Nodes[1].Leave();
+        simulation.Run(TimeSpan.FromSeconds(1.5));
+        deployment.Await(Task.WhenAll(AbsentKeys.Select(key => cluster.WriteAsync(deployment.Old, key))));
+        Assert.That(routing.Current.Owners, Has.Length.EqualTo(1), simulation.Describe);
+
+        Assert.That(deployment.ReadAll(loner, AbsentKeys).Select(static read => read.Value), Has.None.Null, simulation.Describe);
+    }
+
+    /// <summary>
     /// The owners say that they lack the entry. The former owner then hands it to them and drops it, before the read asks that node.
     /// </summary>
     [Test]

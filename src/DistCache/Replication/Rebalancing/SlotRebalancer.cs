@@ -42,8 +42,11 @@ internal sealed class SlotRebalancer(
     /// <summary>How many members this node imports from at the same time.</summary>
     private const int ConcurrentImports = 4;
 
-    /// <summary>How often a member is asked until it uses the same slot map. Then this node imports from it nevertheless.</summary>
-    private const int MaximumDisagreements = 30;
+    /// <summary>
+    /// How often a member is asked until it uses the same slot map. Then this node imports from it nevertheless. That takes at least 15 s,
+    /// which is more than the 9 s by which membership changes can postpone a slot map. Until then this node's reads ask that member.
+    /// </summary>
+    private const int MaximumDisagreements = 150;
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
 
