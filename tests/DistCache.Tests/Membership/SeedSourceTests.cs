@@ -46,6 +46,15 @@ public sealed class SeedSourceTests
         Assert.That(list.Listed, Is.Null);
     }
 
+    [TestCase(SocketError.TryAgain, true)]
+    [TestCase(SocketError.HostNotFound, false)]
+    public async Task Dns_ThatFails_HasAnOutageUnlessTheNameIsUnknown(SocketError error, bool hasOutage)
+    {
+        var name = PolledSeedSource.OfName(PeerAddress.Parse("cache.svc:7600"), (_, _) => throw new SocketException((int)error), _log);
+
+        Assert.That((await new CombinedSeedSource([name]).ResolveAsync(default)).HasOutage, Is.EqualTo(hasOutage));
+    }
+
     [TestCase("10.0.0.1:7600", null)]
     [TestCase("localhost:7600-7609", null)]
     [TestCase("cache.svc:7600", "cache.svc:7600")]

@@ -11,7 +11,7 @@ namespace DistCache.Hosting;
 /// because the rightly and the wrongly configured nodes refuse each other. So the nodes that were there first decide. A node is admitted:
 /// <list type="bullet">
 /// <item>if a server of its cluster has been admitted, whatever the seeds say;</item>
-/// <item>or else if no seed refuses this node or any server that it has found.</item>
+/// <item>or else if no seed refuses this node or any server that it has found, and it has waited for silent seeds.</item>
 /// </list>
 /// An admission is never taken back, so no later fault takes all nodes out of service.
 /// </summary>
@@ -31,6 +31,12 @@ internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILo
     /// <summary>A seed that has refused and is silent now may only be busy. After this time its machine counts as gone.</summary>
     private static readonly TimeSpan RefusalMemory = TimeSpan.FromMinutes(1);
 
+    /// <summary>A silent seed may be an instance that stalls. It may also be a machine that is off, so the wait must be short.</summary>
+    private static readonly TimeSpan SilencePatience = TimeSpan.FromSeconds(30);
+
+    /// <summary>Outlasts a short outage of a DNS server or a database, and ends before the startup probe of the manual gives up.</summary>
+    private static readonly TimeSpan OutagePatience = TimeSpan.FromMinutes(4);
+
     private static readonly TimeSpan LongestStartDelay = TimeSpan.FromSeconds(2);
     private static readonly BackOff Rounds = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(2));
 
@@ -39,6 +45,7 @@ internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILo
     private volatile string? _obstacle = NotAsked;
     private volatile string _ownSeeds = Asking;
     private volatile bool _isStopped;
+    private long? _firstAskedAt;
 
     /// <summary>Why the node is not admitted; null once it is.</summary>
     public string? Obstacle => _obstacle;
@@ -60,6 +67,7 @@ internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILo
     /// <summary>Asks the members and the seeds once. Rounds must not overlap.</summary>
     public async Task AskAsync(IMembership membership)
     {
+        _firstAskedAt ??= time.GetTimestamp();
         var view = membership.View;
         Member[] others = [.. view.Members.Where(member => member.IsLive && member.Name != view.Self.Name)];
         Member[] servers = [.. others.Where(static member => !member.IsClient)];
@@ -166,8 +174,29 @@ internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILo
             }
         }
 
-        _ownSeeds = Unopposed;
-        return null;
+        var doubt = FindUnheardSeeds(listed, seeds, replies);
+        _ownSeeds = doubt is null ? Unopposed : Asking;
+        return doubt;
+    }
+
+    /// <summary>
+    /// A node that has not heard its seeds cannot know that it is the first. If it were ready, it would miss the cluster's entries, and a
+    /// rolling update would go on to stop the instances that have them.
+    /// </summary>
+    private string? FindUnheardSeeds(SeedList listed, PeerAddress[] seeds, PeerReply[] replies)
+    {
+        var waited = time.GetElapsedTime(_firstAskedAt!.Value);
+        if (listed.HasOutage && waited < OutagePatience)
+        {
+            return "The source of seeds fails, so the node cannot know whether a cluster is running. "
+                + $"The node waits up to {OutagePatience.TotalMinutes} minutes for that source.";
+        }
+
+        var silent = Array.FindIndex(replies, static reply => reply is PeerFault { Kind: FaultKind.TimedOut });
+        return silent >= 0 && waited < SilencePatience
+            ? $"The seed {seeds[silent]} does not answer, and may belong to a running cluster. "
+                + $"The node waits up to {SilencePatience.TotalSeconds} s for it."
+            : null;
     }
 
     /// <summary>Updates the remembered refusals, and returns the reason of one.</summary>

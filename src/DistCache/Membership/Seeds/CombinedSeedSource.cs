@@ -47,6 +47,7 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
         return new SeedList([.. lists.SelectMany(list => list.Ranges).Distinct()], lists.All(list => list.IsComplete))
         {
             Listed = hasAnswer ? [.. lists.SelectMany(list => list.Listed ?? []).Distinct()] : null,
+            HasOutage = lists.Any(static list => list.HasOutage),
         };
     }
 

@@ -29,5 +29,8 @@ internal readonly record struct SeedList(IReadOnlyList<PeerAddressRange> Ranges,
     /// </summary>
     public IReadOnlyList<PeerAddressRange>? Listed { get; init; }
 
+    /// <summary>A source is out of service. A name or a file that does not exist is no outage: it may list only ready instances.</summary>
+    public bool HasOutage { get; init; }
+
     public IEnumerable<PeerAddress> Addresses => Ranges.SelectMany(static range => range.Addresses).Distinct();
 }

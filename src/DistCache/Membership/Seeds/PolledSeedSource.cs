@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Net;
+using System.Net.Sockets;
 using System.Security.Authentication;
 using DistCache.Diagnostics;
 using DistCache.Guarding;
@@ -109,7 +110,7 @@ internal sealed class PolledSeedSource(
 
     public async ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken)
     {
-        var (seeds, problem, isFresh) = await TryReadAsync(cancellationToken).ConfigureAwait(false);
+        var (seeds, problem, failure) = await TryReadAsync(cancellationToken).ConfigureAwait(false);
         var list = await seeds.ResolveAsync(cancellationToken).ConfigureAwait(false);
         var wasFailing = Interlocked.Exchange(ref _isFailing, problem is not null);
         if (problem is not null && !wasFailing)
@@ -124,16 +125,26 @@ internal sealed class PolledSeedSource(
         return list with
         {
             IsComplete = list.IsComplete && problem is null,
-            Listed = isFresh ? list.Listed : null,
+            Listed = failure is null ? list.Listed : null,
+            HasOutage = list.HasOutage || (failure is not null && !ListsNobody(failure)),
         };
     }
+
+    /// <summary>Whether the failure is an answer: the source works, and has no entry.</summary>
+    private static bool ListsNobody(Exception failure) =>
+        failure
+            is SocketException { SocketErrorCode: SocketError.HostNotFound or SocketError.NoData }
+                or FileNotFoundException
+                or DirectoryNotFoundException
+                or InvalidDataException
+                or HttpRequestException { StatusCode: HttpStatusCode.NotFound };
 
     [SuppressMessage(
         "Design",
         "CA1031:Do not catch general exception types",
         Justification = "It may be the application's code, and the node goes on without it."
     )]
-    private async Task<(ISeedSource Seeds, string? Problem, bool IsFresh)> TryReadAsync(CancellationToken cancellationToken)
+    private async Task<(ISeedSource Seeds, string? Problem, Exception? Failure)> TryReadAsync(CancellationToken cancellationToken)
     {
         // This limits real I/O, such as a DNS lookup, so it uses the real clock.
         using var timeout = new TimeLimit(Timeout, linked: cancellationToken);
@@ -144,7 +155,7 @@ internal sealed class PolledSeedSource(
             reading.IgnoreFailure();
             var (seeds, problem) = await reading.WaitAsync(timeout.Token).ConfigureAwait(false);
             _last = seeds;
-            return (seeds, problem, IsFresh: true);
+            return (seeds, problem, Failure: null);
         }
         catch (Exception exception)
         {
@@ -155,7 +166,7 @@ internal sealed class PolledSeedSource(
             return (
                 keepsLast ? _last : StaticSeedSource.None,
                 cause is OperationCanceledException ? $"It did not respond within {Timeout.TotalSeconds} s." : cause.Message,
-                IsFresh: false
+                exception
             );
         }
     }

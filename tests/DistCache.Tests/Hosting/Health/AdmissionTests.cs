@@ -26,8 +26,30 @@ internal sealed class AdmissionTests
     public AdmissionTests() => _admission = new(_replies, _time, NullLogger.Instance);
 
     [Test]
-    public async Task FirstNode_IsAdmitted_UnlessASeedRefuses([Values] FaultKind seed) =>
-        Assert.That(await IsAdmittedAsync(seed), Is.EqualTo(seed != FaultKind.Refused));
+    public async Task FirstNode_IsAdmitted_UnlessASeedRefusesOrIsSilent([Values] FaultKind seed) =>
+        Assert.That(await IsAdmittedAsync(seed), Is.EqualTo(seed is not (FaultKind.Refused or FaultKind.TimedOut)));
+
+    [TestCase(FaultKind.TimedOut, false, 30)]
+    [TestCase(FaultKind.NotListening, true, 240)]
+    public async Task FirstNode_ThatHasNotHeardItsSeeds_WaitsForThem(FaultKind seed, bool hasOutage, int seconds)
+    {
+        _membership.Seeds = new([Seed.Address], IsComplete: !hasOutage) { HasOutage = hasOutage };
+        await IsAdmittedAsync(seed);
+
+        _time.Advance(TimeSpan.FromSeconds(seconds - 1));
+        Assert.That(await IsAdmittedAsync(seed), Is.False);
+        _time.Advance(TimeSpan.FromSeconds(1));
+        Assert.That(await IsAdmittedAsync(seed), Is.True);
+    }
+
+    [Test]
+    public async Task Node_ThatHasJoinedAReadyServer_DoesNotWaitForItsSeeds()
+    {
+        _membership.Seeds = new([Seed.Address], IsComplete: false) { HasOutage = true };
+        Meet(new StatusReply("{}"u8.ToArray()));
+
+        Assert.That(await IsAdmittedAsync(FaultKind.TimedOut), Is.True);
+    }
 
     [Test]
     public async Task Node_WhoseSeedsAreNotResolvedYet_Waits()
