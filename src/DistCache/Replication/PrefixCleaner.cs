@@ -36,6 +36,12 @@ internal sealed class PrefixCleaner(
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
+    /// <summary>A starting node waits this long for stalled owners. By then they have answered, or are about to be declared dead.</summary>
+    private static readonly TimeSpan LongestLearning = TimeSpan.FromSeconds(10);
+
+    /// <summary>During a back-off the transport repeats a time-out at once.</summary>
+    private static readonly TimeSpan LearningPause = TimeSpan.FromMilliseconds(50);
+
     /// <summary>A batch of this size fits into a message of the data channel, even with one more prefix of maximum length.</summary>
     private const int BatchBytes = 48 << 10;
 
@@ -204,11 +210,30 @@ internal sealed class PrefixCleaner(
         }
     }
 
-    private Task LearnFromServersAsync(CancellationToken cancellationToken) =>
-        Task.WhenAll(routingManager.Current.OtherServers.Select(member => LearnAsync(member, cancellationToken)));
+    /// <summary>
+    /// Asks all servers, and again while the owners of the slots only time out. Their silence does not mean that no tag was removed, and
+    /// a server that has only just joined may know no more than this node.
+    /// </summary>
+    private async Task LearnFromServersAsync(CancellationToken cancellationToken)
+    {
+        var startedAt = time.GetTimestamp();
+        while (true)
+        {
+            var servers = routingManager.Current.OtherServers;
+            var faults = await Task.WhenAll(servers.Select(member => LearnAsync(member, cancellationToken))).ConfigureAwait(false);
+            PeerFault?[] ofOwners = [.. faults.Where((_, i) => servers[i].IsSettled)];
+            var areAllSilent = !ofOwners.Contains(null) && ofOwners.Any(static fault => fault!.Kind == FaultKind.TimedOut);
+            if (!areAllSilent || time.GetElapsedTime(startedAt) >= LongestLearning)
+            {
+                return;
+            }
 
-    /// <summary>Fetches the clears that a member knows. A member that does not answer sends its clears later.</summary>
-    private async Task LearnAsync(Member member, CancellationToken cancellationToken)
+            await time.DelayAsync(LearningPause, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Fetches the clears that a member knows. Returns the fault of a member that does not answer; it sends them later.</summary>
+    private async Task<PeerFault?> LearnAsync(Member member, CancellationToken cancellationToken)
     {
         var reply = await SendAsync(member, new ClearedRequest(0), cancellationToken).ConfigureAwait(false);
         while (reply is ClearedReply { Clears.Count: > 0, Last: var last } cleared)
@@ -219,6 +244,7 @@ internal sealed class PrefixCleaner(
         }
 
         reply.Release();
+        return reply as PeerFault;
     }
 
     /// <summary>Returns the members that may still serve what the request clears.</summary>

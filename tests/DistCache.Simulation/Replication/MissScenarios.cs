@@ -139,6 +139,22 @@ internal sealed class MissScenarios
         Assert.That(deployment.ReadAll(loner, AbsentKeys).Select(static read => read.Value), Has.None.Null, simulation.Describe);
     }
 
+    [Test]
+    public void Start_WhileTheOldInstanceDoesNotTellItsClears_WaitsForThem()
+    {
+        using var deployment = new ImportingCluster();
+        var (cluster, simulation) = (deployment.Cluster, deployment.Simulation);
+        deployment.Await(CacheOf(deployment.Old).Engine.Data.Cleaner.ClearAsync("removed:"u8.ToArray(), CancellationToken.None));
+        simulation.Network.Loses = static message => message is StampedRequest { Request: ClearRequest or ClearedRequest };
+        simulation.Schedule(TimeSpan.FromSeconds(2.5), null, () => simulation.Network.Loses = null);
+
+        var newcomer = cluster.AddServer();
+        newcomer.Start();
+        simulation.RunUntil(() => CacheOf(newcomer).HasStarted, TimeSpan.FromSeconds(20), "it starts");
+
+        Assert.That(CacheOf(newcomer).Engine.Context.Store.Cleared.Since(0), Is.Not.Empty, simulation.Describe);
+    }
+
     /// <summary>
     /// The owners say that they lack the entry. The former owner then hands it to them and drops it, before the read asks that node.
     /// </summary>
