@@ -54,7 +54,7 @@ internal sealed class EngineTopology(NodeContext context, EngineMemory memory, M
 
         var request = searchPrefix is null ? new StatusRequest(eventsAfter) : new StatusRequest(eventsAfter, searchPrefix);
         request = request with { OmitsHotKeys = omitsHotKeys };
-        var timeout = searchPrefix is null ? StatusTimeout : StatusTimeout + KeySearch.TimeLimit;
+        var timeout = searchPrefix is null ? StatusTimeout : StatusTimeout + (2 * KeySearch.TimeLimit);
         var answer = Current.IsSelf(member)
             ? router.HandleAsync(member.Record.Identity, request, CancellationToken.None)
             : context.PeerClient.SendAsync(member.Address, request, timeout, CancellationToken.None);

@@ -18,16 +18,20 @@ namespace DistCache.Membership;
 /// <param name="logger">The node's logger.</param>
 /// <param name="keepsLast">While the source fails, the seeds of its last successful read are used.</param>
 /// <param name="hasChanged">See <see cref="ISeedSource.HasChanged"/>.</param>
+/// <param name="listsNobody">Whether an exception of <paramref name="read"/> only says that the source has no entry.</param>
 internal sealed class PolledSeedSource(
     string name,
     Func<CancellationToken, Task<(ISeedSource Seeds, string? Problem)>> read,
     ILogger logger,
     bool keepsLast = false,
-    Func<bool>? hasChanged = null
+    Func<bool>? hasChanged = null,
+    Func<Exception, bool>? listsNobody = null
 ) : ISeedSource
 {
     /// <summary>Limited because a node that is alone dials all addresses of a page at once. A cluster has at most 256 members.</summary>
     private const int MaximumPageAddresses = 1_024;
+
+    private const string EmptyPage = "The page has no address.";
 
     /// <summary>Limits how long a slow source can delay the addresses of the other sources.</summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
@@ -57,7 +61,8 @@ internal sealed class PolledSeedSource(
                 var addresses = await resolve(name.Host, token).ConfigureAwait(false);
                 return (new StaticSeedSource(addresses.Distinct().Select(address => name with { Host = address.ToString() })), null);
             },
-            logger
+            logger,
+            listsNobody: static failure => failure is SocketException { SocketErrorCode: SocketError.HostNotFound or SocketError.NoData }
         );
 
     /// <summary>
@@ -67,7 +72,13 @@ internal sealed class PolledSeedSource(
     public static PolledSeedSource OfFile(string path, ILogger logger)
     {
         FileMark? seen = null;
-        return new(path, ReadAsync, logger, hasChanged: () => Volatile.Read(ref seen) is { } mark && mark != Look(path));
+        return new(
+            path,
+            ReadAsync,
+            logger,
+            hasChanged: () => Volatile.Read(ref seen) is { } mark && mark != Look(path),
+            listsNobody: static failure => failure is FileNotFoundException or DirectoryNotFoundException
+        );
 
         async Task<(ISeedSource, string?)> ReadAsync(CancellationToken token)
         {
@@ -93,10 +104,11 @@ internal sealed class PolledSeedSource(
                 var (addresses, problem) = SeedLines.Parse(text.Split('\n'), MaximumPageAddresses);
                 return addresses.Count > 0
                     ? (new StaticSeedSource(addresses), problem)
-                    : throw new InvalidDataException(problem ?? "The page has no address.");
+                    : throw new InvalidDataException(problem ?? EmptyPage);
             },
             logger,
-            keepsLast: true
+            keepsLast: true,
+            listsNobody: static failure => failure is HttpRequestException { StatusCode: HttpStatusCode.NotFound } or { Message: EmptyPage }
         );
 
     /// <summary>The function that the application gave to <c>ClusterOptions.FindSeeds</c>.</summary>
@@ -126,18 +138,9 @@ internal sealed class PolledSeedSource(
         {
             IsComplete = list.IsComplete && problem is null,
             Listed = failure is null ? list.Listed : null,
-            HasOutage = list.HasOutage || (failure is not null && !ListsNobody(failure)),
+            HasOutage = list.HasOutage || (failure is not null && listsNobody?.Invoke(failure) != true),
         };
     }
-
-    /// <summary>Whether the failure is an answer: the source works, and has no entry.</summary>
-    private static bool ListsNobody(Exception failure) =>
-        failure
-            is SocketException { SocketErrorCode: SocketError.HostNotFound or SocketError.NoData }
-                or FileNotFoundException
-                or DirectoryNotFoundException
-                or InvalidDataException
-                or HttpRequestException { StatusCode: HttpStatusCode.NotFound };
 
     [SuppressMessage(
         "Design",
