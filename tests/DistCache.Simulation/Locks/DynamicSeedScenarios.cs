@@ -249,6 +249,25 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
     }
 
     [Test]
+    public void NewServers_ThatOutnumberASilentListedServer_FoundNothingUntilTheSourceDropsIt()
+    {
+        FormListed(servers: 1);
+        RunJobOn(Nodes[0]);
+        SimulatedNode[] newcomers = [Cluster.AddServer(), Cluster.AddServer(), Cluster.AddServer()];
+        Cluster.Members.Isolate(Nodes[0]);
+        Array.ForEach(newcomers, node => Listed.Add(node.Address));
+
+        Start(newcomers);
+        Simulation.Run(300 * Second);
+
+        ExpectOneTerm();
+        ExpectRefusal(newcomers[0], "list instances that do not answer");
+        Nodes[0].Crash(isMachineOff: true);
+        Drop(Nodes[0]);
+        ExpectHolder(within: 30 * Second, newcomers);
+    }
+
+    [Test]
     public void FirstCall_WhileTheSourceStillListsACrashedPredecessor_WaitsAndGetsTheLock()
     {
         CreateListed(servers: 2, listed: 2);

@@ -28,23 +28,23 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
     public string? FindObstacle(IMembership membership, Survey survey, TimeSpan age, bool isNewCluster) =>
         FindLackOfServers(survey)
         ?? FindLackOfAnswers(survey)
-        ?? (isNewCluster ? FindUnmetServers(membership, survey, age) ?? FindSilentMajority(survey) : null);
+        ?? (isNewCluster ? FindUnmetServers(membership, survey, age) ?? FindSilentInstance(survey) : null);
 
     /// <summary>
-    /// The platform says that these instances run. If they are not fewer than this side, they are likely to have the voters.
+    /// The platform says that these instances run. Even one of them may have all voters, because an electorate shrinks with its side of a
+    /// partition, while any number of new servers may start on the other side.
     /// </summary>
-    public string? FindSilentMajority(Survey survey)
+    public string? FindSilentInstance(Survey survey)
     {
         PeerAddress[] silent =
         [
             .. FindRivals()
                 .Where(rival => rival.IsListed && !survey.IsRefusing(rival.Address) && !survey.HasAnswerFromHostOf(rival.Address))
-                .Select(static rival => rival.Address)
-                .DistinctBy(static address => address.Host),
+                .Select(static rival => rival.Address),
         ];
-        return silent.Length > 0 && silent.Length >= survey.States.Count(static state => state is not { IsFenced: true, IsLeaving: true })
+        return silent.Length > 0
             ? $"The seeds from {_gone.Source} list instances that do not answer and may hold locks, such as {silent[0]}. This ends when "
-                + "more than half of the instances answer. Repair the network, or remove dead instances from that source."
+                + "they answer, or when the seeds have dropped them. Repair the network, or remove dead instances from that source."
             : null;
     }
 
