@@ -41,9 +41,15 @@ internal sealed class LateRelease(
         try
         {
             // The witnesses come first, because the release wakes the next holder, who needs their consent.
-            var withdrawal = claim is { } held
-                ? Task.WhenAll(routing.OtherServers.Select(member => WithdrawAsync(transport, member, held)))
-                : Task.CompletedTask;
+            LockClaim[] records =
+                claim is null ? []
+                : claim.IsAnnounced ? [claim.ToAnnouncement(), claim]
+                : [claim];
+            var withdrawal = Task.WhenAll(
+                from member in routing.OtherServers
+                from record in records
+                select WithdrawAsync(transport, member, record)
+            );
             var reply = await AskMembersAsync(transport, routing, release).ConfigureAwait(false);
             await withdrawal.ConfigureAwait(false);
             return reply;

@@ -151,6 +151,9 @@ internal sealed class LockCalls(
         new(
             confirmation == Confirmation.NoMajority ? locks.Quorum.ExplainNoMajority()
             : confirmation == Confirmation.TooEarly ? MajorityRule.HoldOffProblem
+            : confirmation == Confirmation.Contested
+                ? "Whether the lock is held is unknown: another call has claimed it, but may have failed. Try again. The claim of a failed "
+                    + $"call ends after at most {LockQuorum.LongestConfirmation.TotalSeconds} s."
             : locks.Quorum.FindOutdatedMember() is { } member
                 ? $"The renewing lock was not confirmed by enough nodes (Replication.MinimumMembers): {member.Name} runs an earlier "
                     + "release, which does not know such locks. Finish the upgrade."
@@ -164,8 +167,9 @@ internal sealed class LockCalls(
 
     /// <summary>
     /// A lock's entry does not prove that somebody holds the lock. It may belong to a caller that is only asking for its confirmation, or
-    /// to a failed call whose release is still on its way. So if the voters know no holder, this call tries again for a moment. An entry
-    /// that outlasts that while all its owners answer is a lock with a fixed lease.
+    /// to a failed call whose release is still on its way. So if no holder has announced itself to the voters, this call tries again for
+    /// a moment. An entry that outlasts that while its owners and its caller's node answer is a lock with a fixed lease, or a lock of
+    /// release 0.4, which announces nothing.
     /// </summary>
     /// <returns>The lock if it has become free; null if somebody holds it.</returns>
     private async Task<CacheLock?> MakeSureOfHolderAsync(LockCall call, CancellationToken cancellationToken)
@@ -182,6 +186,11 @@ internal sealed class LockCalls(
             if (!locks.Quorum.NeedsMajority || (retries > 0 && _time.GetElapsedTime(startedAt) > LongestDoubt))
             {
                 await ThrowIfReleaseMayWaitAsync(call.Key, cancellationToken).ConfigureAwait(false);
+                if (locks.Quorum.NeedsMajority)
+                {
+                    await ThrowIfCallerIsSilentAsync(call.Key, cancellationToken).ConfigureAwait(false);
+                }
+
                 return null;
             }
 
@@ -213,6 +222,32 @@ internal sealed class LockCalls(
                 IsTimeOut = true,
             };
         }
+    }
+
+    /// <summary>A node that is cut off or has crashed cannot remove the entry of its failed call.</summary>
+    private async Task ThrowIfCallerIsSilentAsync(byte[] key, CancellationToken cancellationToken)
+    {
+        var stored = await _time.Rejoin(read(key).AsTask().WaitAsync(cancellationToken)).ConfigureAwait(false);
+        var (routing, origin) = (context.Routing.Current, stored is { } entry ? LockId.OriginOf(entry.Id.Span) : null);
+        var caller = routing.View.Members.FirstOrDefault(member => member.Record.Identity.Origin == origin);
+        if (caller is null || caller.State == MemberState.Left || routing.IsSelf(caller))
+        {
+            return;
+        }
+
+        if (caller.IsLive)
+        {
+            var ping = context.PeerClient.PingAsync(caller, routing, context.Replication.Timeouts.VoterReply).AsTask();
+            if (await _time.Rejoin(ping.WaitAsync(cancellationToken)).ConfigureAwait(false) is not PeerFault)
+            {
+                return;
+            }
+        }
+
+        throw new DistCacheUnavailableException(
+            $"Whether the lock is held is unknown: {caller.Name} has asked for it, and does not answer. Try again. The lock is free at the "
+                + "latest when the lease of that call ends."
+        );
     }
 
     /// <summary>

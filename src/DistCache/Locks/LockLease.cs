@@ -22,6 +22,12 @@ internal sealed class LockLease : ILockLease
     /// <summary>A lease is renewed after this part of it, which leaves time for the cluster to replace a failed leader.</summary>
     private const double RenewedAfter = 1.0 / 3;
 
+    /// <summary>
+    /// How often a contested claim is repeated after the caller's wait: enough for a withdrawal that is on its way. The entry stays locked
+    /// meanwhile, so more retries would make the lock look held to other callers.
+    /// </summary>
+    private const int ContestedRetries = 3;
+
     private static readonly TimeSpan Century = TimeSpan.FromDays(36_500);
     private static readonly BackOff Retries = new(TimeSpan.FromMilliseconds(5), TimeSpan.FromMilliseconds(200));
 
@@ -199,13 +205,21 @@ internal sealed class LockLease : ILockLease
     /// </summary>
     private async Task<bool> TryClaimAsync(CancellationToken cancellationToken)
     {
+        var lateRetries = 0;
         for (var retries = 0L; IsHeld(); retries++)
         {
             cancellationToken.ThrowIfCancellationRequested();
             var confirmation = _lastClaim = await ClaimOnceAsync().ConfigureAwait(false);
             if (confirmation == Confirmation.Confirmed)
             {
+                Announce();
                 return true;
+            }
+
+            if (confirmation == Confirmation.Contested && WaitLeft <= TimeSpan.Zero && lateRetries < ContestedRetries)
+            {
+                await _time.DelayAsync(Retries.DelayAfter(lateRetries++), cancellationToken).ConfigureAwait(false);
+                continue;
             }
 
             var isUnanswered = confirmation == Confirmation.TooFewAnswers;
@@ -251,7 +265,23 @@ internal sealed class LockLease : ILockLease
         }
 
         _quorum.WithdrawAsync(claim).Forget();
+        if (confirmation == Confirmation.Held)
+        {
+            confirmation = await _quorum.ExplainRefusalAsync(claim).ConfigureAwait(false);
+            await _time.Yield();
+        }
+
         return confirmation;
+    }
+
+    /// <summary>Tells the voters that the lock has a holder, unless the confirmation has come too late.</summary>
+    private void Announce()
+    {
+        var left = (ReliedOn * Period) - _start.AgeBy(_time);
+        if (_claim is { } claim && left > TimeSpan.Zero && IsHeld())
+        {
+            _quorum.Announce(claim, left);
+        }
     }
 
     private async Task RenewAsync(WeakReference<CacheLock> handle)
@@ -336,6 +366,7 @@ internal sealed class LockLease : ILockLease
         }
 
         RelyOn(start, isRenewing ? ReliedOn * Period : lease);
+        Announce();
         return null;
     }
 

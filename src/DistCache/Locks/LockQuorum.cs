@@ -15,6 +15,9 @@ internal enum Confirmation
     /// <summary>An earlier holder may still believe that it holds the lock.</summary>
     Held,
 
+    /// <summary>Another claim is in the way, but no holder has announced itself. The call of that claim may have failed.</summary>
+    Contested,
+
     /// <summary>Too few members have answered in time.</summary>
     TooFewAnswers,
 
@@ -41,6 +44,16 @@ internal sealed record LockClaim(ulong Lock, ulong Holder, bool NeedsMajority)
     /// A claim that only asks. All probes have the same holder, so none refuses another, and voters keep no record of them.
     /// </summary>
     public bool IsProbe => Holder == 0;
+
+    /// <summary>The holder has sent its announcement, which must be withdrawn with the claim.</summary>
+    public bool IsAnnounced { get; set; }
+
+    /// <summary>
+    /// The record by which a caller tells the voters that it has got the lock. The claim's own record cannot say that: the voters may have
+    /// accepted both rounds of a call whose replies were lost. An announcement is an ordinary record under the complement of the lock's
+    /// hash, so voters of all releases keep it and pass it on. It never decides who gets a lock.
+    /// </summary>
+    public LockClaim ToAnnouncement() => this with { Lock = ~Lock };
 
     public static LockClaim ForProbe(ulong lockHash, bool needsMajority) => new(lockHash, Holder: 0, needsMajority);
 }
@@ -120,6 +133,23 @@ internal sealed class LockQuorum(
             : confirmation;
     }
 
+    /// <summary>Sends a holder's announcement without waiting for the replies. The next renewal repeats it.</summary>
+    public void Announce(LockClaim claim, TimeSpan duration)
+    {
+        if (claim.NeedsMajority)
+        {
+            claim.IsAnnounced = true;
+            majority.Votes.ConfirmAsync(claim.ToAnnouncement(), Drift * duration, isRenewal: true).Forget();
+        }
+    }
+
+    /// <summary>After a claim was refused as <see cref="Confirmation.Held"/>, finds out whether a holder is the reason.</summary>
+    public async Task<Confirmation> ExplainRefusalAsync(LockClaim claim)
+    {
+        var result = claim.NeedsMajority ? await ProbeAnnouncementAsync(claim.Lock).ConfigureAwait(false) : Confirmation.Held;
+        return result == Confirmation.Confirmed ? Confirmation.Contested : result;
+    }
+
     /// <summary>Finds out whether this node could have a lock confirmed now. Only voters also say whether the lock has a holder.</summary>
     public async Task<Confirmation> ProbeAsync(byte[] key)
     {
@@ -132,7 +162,7 @@ internal sealed class LockQuorum(
         // Witnesses that have only just started do answer. The caller that has the entry waits for them, and keeps its turn meanwhile.
         result = result == Confirmation.TooFewInformed ? Confirmation.Confirmed : result;
         return result == Confirmation.Confirmed && claim.NeedsMajority
-            ? await majority.Votes.ProbeAsync(StableHash.Compute(key)).ConfigureAwait(false)
+            ? await ProbeAnnouncementAsync(StableHash.Compute(key)).ConfigureAwait(false)
             : result;
     }
 
@@ -157,10 +187,11 @@ internal sealed class LockQuorum(
         async Task<bool> TryWithdrawAsync()
         {
             var request = new WitnessRequest(WitnessAction.Withdraw, 0, claim.Lock, claim.Holder, 0);
+            var ofAnnouncement = claim.IsAnnounced ? majority.Votes.TryWithdrawAsync(claim.ToAnnouncement()) : Task.FromResult(true);
             var atVoters = majority.Votes.TryWithdrawAsync(claim);
             var isDone =
                 !NeedsWitnesses(claim) || IsEnough(await AskAllAsync(routingManager.Current, request, IsEnough).ConfigureAwait(false));
-            return await atVoters.ConfigureAwait(false) && isDone;
+            return await atVoters.ConfigureAwait(false) && await ofAnnouncement.ConfigureAwait(false) && isDone;
         }
 
         bool IsEnough(Votes votes) => votes.Accepted >= MinimumMembers;
@@ -173,6 +204,9 @@ internal sealed class LockQuorum(
     public string ExplainNoMajority() => majority.ExplainFailure();
 
     private bool NeedsWitnesses(LockClaim claim) => MinimumMembers > 1 || !claim.NeedsMajority;
+
+    private Task<Confirmation> ProbeAnnouncementAsync(ulong lockHash) =>
+        majority.Votes.ProbeAsync(LockClaim.ForProbe(lockHash, needsMajority: true).ToAnnouncement().Lock);
 
     private async Task<Confirmation> AskWitnessesAsync(LockClaim claim, TimeSpan duration, bool isRenewal)
     {

@@ -81,7 +81,7 @@ internal sealed class MajorityVotes(NodeContext context, LocalVoter localVoter, 
         }
     }
 
-    /// <summary>Finds out whether the voters confirm locks now, and whether they know a holder of this lock.</summary>
+    /// <summary>Finds out whether the voters confirm locks now, and whether they have a record under this hash.</summary>
     public Task<Confirmation> ProbeAsync(ulong lockHash = 0) =>
         ConfirmAsync(LockClaim.ForProbe(lockHash, needsMajority: true), TimeSpan.Zero, isRenewal: false);
 
@@ -89,16 +89,23 @@ internal sealed class MajorityVotes(NodeContext context, LocalVoter localVoter, 
     /// <returns>Whether a quorum has answered.</returns>
     public async Task<bool> TryWithdrawAsync(LockClaim claim)
     {
-        if (claim.Lineage == 0 || Electorate is not { } electorate)
+        if (claim.Lineage == 0)
         {
             return true;
         }
 
+        // A server that has given up its electorate meanwhile still has to reach the voters that keep theirs.
+        var electorate = Electorate;
         var request = new VoteRequest(WitnessAction.Withdraw, 0, 0, 0, claim.Lock, claim.Holder, 0);
         var servers = calls.LiveServers.Where(server => calls.HasSetting(server) != false).Select(static server => server.Address);
-        foreach (var address in servers.Except(electorate.Voters.Select(static voter => voter.Address)))
+        foreach (var address in servers.Except(electorate?.Voters.Select(static voter => voter.Address) ?? []))
         {
             calls.AskAsync(address, request).Forget();
+        }
+
+        if (electorate is null)
+        {
+            return false;
         }
 
         var replies = await calls.AskQuorumAsync(electorate, _ => request, IsAccepted).ConfigureAwait(false);

@@ -1,0 +1,123 @@
+using DistCache.Protocol;
+using DistCache.Simulation.Replication;
+
+namespace DistCache.Simulation.Locks;
+
+/// <summary>A call that has not got its lock may leave its claim or its entry behind. Neither makes the lock count as held.</summary>
+[Category("Slow")]
+internal sealed class FailedClaimScenarios : MajorityScenario
+{
+    [Test]
+    public void Claim_WhoseCallFailedAndWhoseWithdrawalIsLost_IsNoHolder(
+        [Values] bool failsInSecondRound,
+        [Values(0, 300)] int waitMilliseconds
+    )
+    {
+        FormWarm();
+        var isFailing = !failsInSecondRound;
+        Simulation.Network.Sent = (_, message) => isFailing |= Open(message) is VoteRequest { Action: WitnessAction.Renew };
+        Simulation.Network.Loses = message => IsWithdrawal(message) || (isFailing && Open(message) is VoteReply);
+        Assert.That(() => Await(Call(Nodes[0])), Throws.TypeOf<DistCacheUnavailableException>());
+        Simulation.Network.Loses = IsWithdrawal;
+
+        var options = new CacheLockOptions { WaitAtMost = waitMilliseconds * Second / 1_000 };
+        Task<CacheLock?>[] calls = [Call(Nodes[1], options), Call(Nodes[2], options)];
+
+        Array.ForEach(calls, call => Assert.That(() => Await(call), Throws.TypeOf<DistCacheUnavailableException>()));
+        Simulation.Network.Loses = null;
+        Simulation.Run(3 * Second);
+        Assert.That(Await(Call(Nodes[1])), Is.Not.Null);
+    }
+
+    [Test]
+    public void Claim_OfAServerThatGivesUpItsVotersMeanwhile_IsWithdrawn()
+    {
+        FormWarm();
+        Simulation.Network.Loses = static message => Open(message) is VoteReply or VoterState or InstallRequest;
+        var call = Call(Nodes[0]);
+        Simulation.Run(Second / 10);
+        CacheCluster.CacheOf(Nodes[0]).Engine.Locks.Majority.Voter.Abandon();
+        Assert.That(() => Await(call), Throws.TypeOf<DistCacheUnavailableException>());
+
+        Simulation.Network.Loses = null;
+        Simulation.Run(3 * Second);
+
+        Assert.That(Await(Call(Nodes[1])), Is.Not.Null);
+    }
+
+    [Test]
+    public void Entry_OfACallerThatIsCutOffBeforeItsConfirmation_IsNoHolder([Range(0, 2)] int caller)
+    {
+        FormWarm();
+        Simulation.Network.Loses = static message => Open(message) is VoteRequest;
+        var call = Call(Nodes[caller]);
+        Simulation.Run(Second / 10);
+        Cluster.Members.Isolate(Nodes[caller]);
+        Simulation.Network.Loses = null;
+        Assert.That(() => Await(call), Throws.TypeOf<DistCacheUnavailableException>());
+        Simulation.Run(12 * Second);
+
+        Assert.That(
+            () => Await(Call(Nodes[(caller + 1) % 3])),
+            Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains($"{Nodes[caller].Name} has asked for it")
+        );
+    }
+
+    [Test]
+    public void HeldLock_AlsoAfterRenewalsAndWithNewVoters_IsReportedAtOnce([Values(0, 100)] int seconds)
+    {
+        Form(servers: 3, clients: 1);
+        var held = Await(Call(Nodes[0]));
+        if (seconds > 0)
+        {
+            Simulation.Run(seconds * Second);
+            Start(Cluster.AddServer(), Cluster.AddServer());
+            Simulation.Run(6 * Second);
+        }
+
+        foreach (var node in Nodes)
+        {
+            var start = Simulation.Elapsed;
+            Assert.That(Await(Call(node)), Is.Null);
+            Assert.That(Simulation.Elapsed - start, Is.LessThan(Second / 20));
+        }
+
+        Assert.That(held!.Lost.IsCancellationRequested, Is.False);
+    }
+
+    [Test]
+    public void HeldLock_WithoutAnAnnouncementAsFromAnEarlierRelease_IsReportedAfterTheDoubt()
+    {
+        FormWarm();
+        ulong? claimed = null;
+        Simulation.Network.Loses = message => Open(message) is VoteRequest vote && vote.Lock != (claimed ??= vote.Lock);
+        var held = Await(Call(Nodes[0]));
+        Simulation.Run(5 * Second);
+        Simulation.Network.Loses = null;
+        var start = Simulation.Elapsed;
+
+        Assert.That(Await(Call(Nodes[1])), Is.Null);
+        Assert.That(Simulation.Elapsed - start, Is.InRange(Second, 2 * Second));
+        Assert.That(held!.Lost.IsCancellationRequested, Is.False);
+    }
+
+    /// <summary>The first call of a node waits for the voters, which would outlast the faults here.</summary>
+    private void FormWarm()
+    {
+        Form(servers: 3);
+        Assert.That(Nodes.Select(TryLock), Is.All.True);
+    }
+
+    private static object Open(object message) =>
+        message switch
+        {
+            StampedRequest stamped => stamped.Request,
+            StampedReply stamped => stamped.Reply,
+            _ => message,
+        };
+
+    private static bool IsWithdrawal(object message) => Open(message) is VoteRequest { Action: WitnessAction.Withdraw };
+
+    private static Task<CacheLock?> Call(SimulatedNode node, CacheLockOptions? options = null) =>
+        CacheCluster.CacheOf(node).Caches.Items.TryAcquireLockAsync("free", options).AsTask();
+}
