@@ -178,6 +178,20 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
     }
 
     [Test]
+    public void Servers_WithOneNameForEachMachine_GetLocksWhileOneMachineStaysSilent()
+    {
+        CreateListed(servers: 3, listed: 3);
+        Cluster.Members.SourceOf = _ => new CombinedSeedSource([
+            .. Listed.Select(static address => new Registry([address], static () => false)),
+        ]);
+        Cluster.Members.Isolate(Nodes[2]);
+
+        Start(Nodes);
+
+        ExpectHolder(within: 45 * Second, [Nodes[0], Nodes[1]]);
+    }
+
+    [Test]
     public void FirstCall_OfAReplacementThatFindsNoMajority_WaitsForTheVerdictAndGetsTheLock()
     {
         FormListed(servers: 2);

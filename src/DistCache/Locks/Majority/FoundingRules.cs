@@ -32,7 +32,8 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
 
     /// <summary>
     /// The platform says that these instances run. Even one of them may have all voters, because an electorate shrinks with its side of a
-    /// partition, while any number of new servers may start on the other side.
+    /// partition, while any number of new servers may start on the other side. But several sources are usually one DNS name for each
+    /// machine, which nobody removes when a machine dies. With those, the larger side may found.
     /// </summary>
     public string? FindSilentInstance(Survey survey)
     {
@@ -40,9 +41,13 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
         [
             .. FindRivals()
                 .Where(rival => rival.IsListed && !survey.IsRefusing(rival.Address) && !survey.HasAnswerFromHostOf(rival.Address))
-                .Select(static rival => rival.Address),
+                .Select(static rival => rival.Address)
+                .DistinctBy(static address => address.Host),
         ];
-        return silent.Length > 0
+        var isOutnumbered =
+            CombinedSeedSource.NamesSeveral(_gone.Source)
+            && silent.Length < survey.States.Count(static state => state is not { IsFenced: true, IsLeaving: true });
+        return silent.Length > 0 && !isOutnumbered
             ? $"The seeds from {_gone.Source} list instances that do not answer and may hold locks, such as {silent[0]}. This ends when "
                 + "they answer, or when the seeds have dropped them. Repair the network, or remove dead instances from that source."
             : null;

@@ -13,6 +13,8 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
     /// <summary>The prefix of a seed entry that names a web page with addresses.</summary>
     public const string HttpPrefix = "https://";
 
+    private const string NameSeparator = ", ";
+
     /// <summary>
     /// Creates the sources for the entries of <see cref="ClusterOptions.Seeds"/>: <c>address:port</c> is a fixed address, <c>name:port</c>
     /// a DNS name, <c>file:path</c> a file and <c>https://…</c> a page with addresses. Each may have a range of ports, <c>first-last</c>.
@@ -23,10 +25,13 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
 
     public string? Name { get; } =
         sources.Select(static source => source.Name).OfType<string>().Order(StringComparer.Ordinal).ToArray() is [_, ..] names
-            ? string.Join(", ", names)
+            ? string.Join(NameSeparator, names)
             : null;
 
     public bool HasChanged => sources.Any(source => source.HasChanged);
+
+    /// <summary>Whether a <see cref="Name"/> is that of more than one dynamic source.</summary>
+    public static bool NamesSeveral(string? name) => name?.Contains(NameSeparator, StringComparison.Ordinal) == true;
 
     /// <summary>True if the entry names a file or a web page with addresses, instead of being an address.</summary>
     public static bool IsList(string entry) =>
