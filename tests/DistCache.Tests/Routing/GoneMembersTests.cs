@@ -83,6 +83,19 @@ public sealed class GoneMembersTests
     }
 
     [Test]
+    public void Member_ThatLivedAndDiedDuringAnOutageOfTheSource_IsOmitted()
+    {
+        var unseen = MemberAt("10.0.0.3");
+        _listing.Follow(new MembershipView(Self, [Self, unseen]));
+        _time.Advance(TimeSpan.FromSeconds(70));
+        _listing.Follow(new MembershipView(Self, [Self]));
+
+        Answer(seconds: 70, Self);
+
+        Assert.That(_listing.OmittedFor(unseen.Address), Is.GreaterThanOrEqualTo(SeedListing.LongestLag));
+    }
+
+    [Test]
     public void Member_ThatHasLeft_IsARivalOnlyIfItStaysListed()
     {
         See(MemberState.Left);

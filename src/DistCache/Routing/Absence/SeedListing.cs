@@ -280,8 +280,8 @@ internal sealed class SeedListing(TimeProvider time)
             return _rows.GetValueOrDefault(address) switch
             {
                 null => SeriesSinceLocked(long.MinValue),
-                { WasListed: false, Member: not null } row when time.GetElapsedTime(row.LiveSince, row.TouchedAt) >= LongestLag =>
-                    TimeSpan.Zero,
+                { WasListed: false, WasOmittedAlive: true, Member: not null } row
+                    when time.GetElapsedTime(row.LiveSince, row.TouchedAt) >= LongestLag => TimeSpan.Zero,
                 var row => OmittedForLocked(row),
             };
         }
@@ -327,6 +327,7 @@ internal sealed class SeedListing(TimeProvider time)
                 (row.IsListed, row.UnlistedSince) = (false, now);
             }
 
+            row.WasOmittedAlive |= row.IsLive;
             row.IsDropped |= OmittedForLocked(row) >= DropTime;
         }
     }
@@ -374,6 +375,9 @@ internal sealed class SeedListing(TimeProvider time)
         public bool IsListed { get; set; }
 
         public bool WasListed { get; set; }
+
+        /// <summary>An answer has omitted the address while a live member had it. A source that fails overlooks nobody.</summary>
+        public bool WasOmittedAlive { get; set; }
 
         /// <summary>The source has listed the address again after an omission, while a live member had it.</summary>
         public bool WasRelisted { get; set; }
