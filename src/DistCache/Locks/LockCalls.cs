@@ -224,18 +224,18 @@ internal sealed class LockCalls(
         }
     }
 
-    /// <summary>A node that is cut off or has crashed cannot remove the entry of its failed call.</summary>
+    /// <summary>A node that is cut off, has crashed or has stopped cannot remove the entry of its failed call.</summary>
     private async Task ThrowIfCallerIsSilentAsync(byte[] key, CancellationToken cancellationToken)
     {
         var stored = await _time.Rejoin(read(key).AsTask().WaitAsync(cancellationToken)).ConfigureAwait(false);
         var (routing, origin) = (context.Routing.Current, stored is { } entry ? LockId.OriginOf(entry.Id.Span) : null);
         var caller = routing.View.Members.FirstOrDefault(member => member.Record.Identity.Origin == origin);
-        if (caller is null || caller.State == MemberState.Left || routing.IsSelf(caller))
+        if (origin is null || (caller is not null && routing.IsSelf(caller)))
         {
             return;
         }
 
-        if (caller.IsLive)
+        if (caller is { IsLive: true })
         {
             var ping = context.PeerClient.PingAsync(caller, routing, context.Replication.Timeouts.VoterReply).AsTask();
             if (await _time.Rejoin(ping.WaitAsync(cancellationToken)).ConfigureAwait(false) is not PeerFault)
@@ -245,8 +245,8 @@ internal sealed class LockCalls(
         }
 
         throw new DistCacheUnavailableException(
-            $"Whether the lock is held is unknown: {caller.Name} has asked for it, and does not answer. Try again. The lock is free at the "
-                + "latest when the lease of that call ends."
+            $"Whether the lock is held is unknown: {caller?.Name.ToString() ?? "a former member"} has asked for it, and does not answer. "
+                + "Try again. The lock is free at the latest when the lease of that call ends."
         );
     }
 

@@ -64,6 +64,24 @@ internal sealed class FailedClaimScenarios : MajorityScenario
     }
 
     [Test]
+    public void Entry_OfACallerThatHasRestartedBeforeItsConfirmation_IsNoHolder([Range(0, 2)] int caller)
+    {
+        FormWarm();
+        Simulation.Network.Loses = static message => Open(message) is VoteRequest;
+        _ = Call(Nodes[caller]);
+        Simulation.Run(Second / 10);
+        Nodes[caller].Crash();
+        Simulation.Network.Loses = null;
+        Start(Nodes[caller]);
+        Simulation.Run(5 * Second);
+
+        Assert.That(
+            () => Await(Call(Nodes[(caller + 1) % 3])),
+            Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("has asked for it")
+        );
+    }
+
+    [Test]
     public void HeldLock_AlsoAfterRenewalsAndWithNewVoters_IsReportedAtOnce([Values(0, 100)] int seconds)
     {
         Form(servers: 3, clients: 1);
