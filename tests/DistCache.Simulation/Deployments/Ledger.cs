@@ -9,7 +9,7 @@ namespace DistCache.Simulation.Deployments;
 /// Judges reads by what the processes really hold. The values of a key rise, and a miss counts as the value 0. A read owes its caller each
 /// value that was acknowledged before it began, with four exceptions:
 /// <list type="bullet">
-/// <item>A fault has ended the last process that held the value.</item>
+/// <item>A fault has ended the last process that held the value, or a holder that had returned too late to restore its copies.</item>
 /// <item>All processes that hold the value are declared dead, are unknown to the reader, or have only just returned. Or saved
 /// files that may have the key still wait or are being loaded.</item>
 /// <item>All of them stall, and an owner that still imports returns an older copy. A miss is wrong even then.</item>
@@ -104,9 +104,14 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
             return;
         }
 
+        // A read may have passed its value on to one replica. The primary imports from neither, so only anti-entropy brings it there.
+        var hasJustReturned =
+            _returns.Any(pair => pair.Key.Member == ended.Cache.Identity && pair.Value > simulation.Elapsed - ReturnTime)
+            && troubles.FirstSince(TroubleKind.Split, simulation.Elapsed - AfterSplit) is not null;
         foreach (var (key, entries) in _entries)
         {
-            var (lost, left) = (HeldBy(ended, key), survivors.Select(survivor => HeldBy(survivor, key)).DefaultIfEmpty().Max());
+            var copies = survivors.Select(survivor => HeldBy(survivor, key)).OrderDescending();
+            var (lost, left) = (HeldBy(ended, key), copies.ElementAtOrDefault(hasJustReturned ? 1 : 0));
             entries.RemoveAll(entry => entry.Value > left && entry.Value <= lost);
             foreach (var entry in entries.Where(entry => isKilled && entry.Value <= lost))
             {

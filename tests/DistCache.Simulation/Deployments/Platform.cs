@@ -220,7 +220,10 @@ internal sealed class Platform(Simulation simulation, Shape shape, HeadlessServi
         {
             // The last instance of an application has nobody to meet. Its manifest has no such probe.
             var isAlone = instance.Cache.Membership.View.Members.Count(static member => member.IsLive) == 1;
-            if (!instance.Cache.HasStarted || (needsPeer && isAlone && _pods.Count > 1))
+
+            // The readiness check of Strict holds a node back that is alone while its source of seeds fails.
+            var awaitsSource = isAlone && instance.Cache.Engine.Membership.Current?.Seeds is { HasOutage: true };
+            if (!instance.Cache.HasStarted || awaitsSource || (needsPeer && isAlone && _pods.Count > 1))
             {
                 Probe(instance, needsPeer);
             }

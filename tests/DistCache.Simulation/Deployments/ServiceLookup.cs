@@ -23,7 +23,7 @@ internal sealed class ServiceLookup(HeadlessService service, Pod pod, Seams seam
         // A name without addresses does not resolve.
         if (answer is null or [])
         {
-            return new SeedList(keepsLast ? _last : [], IsComplete: false);
+            return new SeedList(keepsLast ? _last : [], IsComplete: false) { HasOutage = answer is null };
         }
 
         _last = [.. answer.Select(static address => (PeerAddressRange)address)];
