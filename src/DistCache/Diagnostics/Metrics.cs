@@ -103,6 +103,12 @@ internal static class Metrics
         "Open connections from peers to this node."
     );
 
+    private static readonly UpDownCounter<long> OpenDataChannels = Meter.CreateUpDownCounter<long>(
+        "distcache.wire.data_channels",
+        "{channel}",
+        "Open data channels from this node to its peers, by carrier."
+    );
+
     private static readonly Counter<long> SentMessages = Meter.CreateCounter<long>(
         "distcache.wire.messages.sent",
         "{message}",
@@ -126,6 +132,9 @@ internal static class Metrics
     public static void ChannelRefused(string reason) => Count(RefusedChannels, 1, Reason(reason));
 
     public static void UnsupportedMessage() => Count(UnsupportedMessages, 1);
+
+    public static void DataChannels(int change, bool isLean) =>
+        Count(OpenDataChannels, change, Tag("carrier", isLean ? "lean" : "libraries"));
 
     public static void ServedChannels(int change) => Count(OpenServedChannels, change);
 

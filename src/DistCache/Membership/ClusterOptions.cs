@@ -119,6 +119,12 @@ public sealed class ClusterOptions
     public bool DetectGoneMembers { get; set; } = true;
 
     /// <summary>
+    /// Whether reads and writes between two nodes use DistCache's own framing of gRPC, which takes much less CPU time than Grpc.Net.Client
+    /// and Kestrel. Default: true. A node falls back to these libraries by itself behind a proxy for HTTP/2, and for a peer without it.
+    /// </summary>
+    public bool LeanCarrier { get; set; } = true;
+
+    /// <summary>
     /// The longest time that the start of the host, or the first use of the cache, waits for the cluster. 0 to 5 minutes. Default: 5 s.
     /// </summary>
     public TimeSpan JoinTimeout { get; set; } = TimeSpan.FromSeconds(5);

@@ -59,4 +59,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node changes several keys of a slot together; see <see cref="CommitRequest"/>.</summary>
     Commits = 131_072,
+
+    /// <summary>The node's port serves the lean carrier. The transport adds this feature by itself.</summary>
+    LeanCarrier = 262_144,
 }

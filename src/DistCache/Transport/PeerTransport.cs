@@ -95,6 +95,13 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         return latest?.Features;
     }
 
+    /// <summary>The open data channels that this node has dialled, by their carrier.</summary>
+    public (int Lean, int Libraries) CountDataChannels()
+    {
+        bool?[] areLean = [.. _peers.Values.Select(static connections => connections[(int)PeerChannel.Data].IsLean)];
+        return (areLean.Count(static isLean => isLean == true), areLean.Count(static isLean => isLean == false));
+    }
+
     public string? FindRefusal(PeerAddress address) =>
         _peers.GetValueOrDefault(address)?.Select(static connection => connection.FindRefusal()).OfType<string>().FirstOrDefault();
 
@@ -120,6 +127,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
             await _server.DisposeAsync().ConfigureAwait(false);
         }
 
+        _context.Sockets.Dispose();
         _context.Identities.Dispose();
     }
 

@@ -49,6 +49,9 @@ internal sealed class TransportContext(
     /// <summary>The HTTP handler of all outgoing connections.</summary>
     public HttpMessageHandler Http { get; } = PeerConnector.CreateHandler(settings.KeepAlive);
 
+    /// <summary>The sockets of the lean carrier.</summary>
+    public LeanSockets Sockets { get; } = new(mayPoll: settings.Carrier == DataCarrier.Lean);
+
     /// <summary>Inserts pauses between the chunks of large messages.</summary>
     public BulkThrottle Throttle { get; } = new(time, settings.IsServing);
 
@@ -68,7 +71,7 @@ internal sealed class TransportContext(
     public Hello CreateHello(PeerChannel channel, ReadOnlyMemory<byte> nonce, bool hasSecret) =>
         new(TransportLimits.ProtocolVersion, Settings.Cluster, identity(), nonce, Clock.Current, channel, hasSecret)
         {
-            Features = Settings.Features,
+            Features = Settings.Features | (Settings.Carrier == DataCarrier.Libraries ? PeerFeatures.None : PeerFeatures.LeanCarrier),
             Application = Settings.Application,
             SeedHashes = Settings.SeedHashes(),
         };

@@ -12,6 +12,9 @@ internal sealed record TransportSettings(string Cluster)
     /// <summary>The features that this node announces in its Hello.</summary>
     public PeerFeatures Features { get; init; } = PeerFeatures.Batches | PeerFeatures.Changes;
 
+    /// <summary>What carries the data channels. A node with the lean carrier uses the libraries for each peer that has none.</summary>
+    public DataCarrier Carrier { get; init; }
+
     /// <summary>The name of the application that the node belongs to.</summary>
     public string Application { get; init; } = "";
 

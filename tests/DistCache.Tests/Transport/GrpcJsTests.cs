@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using DataCarrier = DistCache.Transport.DataCarrier;
 
 namespace DistCache.Tests.Transport;
 
@@ -9,7 +10,7 @@ namespace DistCache.Tests.Transport;
 /// Their packages come with <c>npm ci</c> there.
 /// </summary>
 [Category("Processes")]
-internal sealed class GrpcJsTests
+internal sealed class GrpcJsTests(DataCarrier carrier) : CarrierTest(carrier)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 

@@ -5,12 +5,13 @@ using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Tests.Membership;
 using DistCache.Tests.Released;
+using DataCarrier = DistCache.Transport.DataCarrier;
 using PeerConnector = DistCache.Transport.PeerConnector;
 using TransportLimits = DistCache.Transport.TransportLimits;
 
 namespace DistCache.Tests.Transport;
 
-internal sealed class PeerTransportTests
+internal sealed class PeerTransportTests(DataCarrier carrier) : CarrierTest(carrier)
 {
     private TestNode _here = null!;
     private TestNode _there = null!;
@@ -626,7 +627,7 @@ internal sealed class PeerTransportTests
     public async Task Value_OnTheDataChannel_IsAskedForOnBulkAboveTheLimit(int size, object expected)
     {
         _there.OnRequest = (_, _, _) => ValueTask.FromResult<PeerReply>(TestNode.Hit(new byte[size]));
-        using var channel = new RawStream(_there.Address, RawStream.Frame(RawStream.Hello()));
+        using var channel = RawStream.ToKestrel(_there.Address, RawStream.Frame(RawStream.Hello()));
         await channel.ReadAsync();
 
         await channel.WriteAsync(RawStream.Frame(5, TestNode.Read("key")));
@@ -646,7 +647,7 @@ internal sealed class PeerTransportTests
             handled += from == SampleMessages.Identity ? 1 : 0;
             return ValueTask.FromResult<PeerReply>(TestNode.Hit(value));
         };
-        using var channel = new RawStream(_there.Address, RawStream.Frame(RawStream.Hello()));
+        using var channel = RawStream.ToKestrel(_there.Address, RawStream.Frame(RawStream.Hello()));
         await channel.ReadAsync();
 
         // More than fits into the windows: the write ends only if somebody reads it.
@@ -734,7 +735,7 @@ internal sealed class PeerTransportTests
         await using var node = await TestNode.StartAsync("punctual", time: time);
         var answer = new TaskCompletionSource<PeerReply>(TaskCreationOptions.RunContinuationsAsynchronously);
         node.OnRequest = (_, _, _) => new ValueTask<PeerReply>(answer.Task);
-        using var channel = new RawStream(node.Address, RawStream.Frame(RawStream.Hello()));
+        using var channel = RawStream.ToKestrel(node.Address, RawStream.Frame(RawStream.Hello()));
         await channel.ReadAsync();
         await channel.WriteAsync([.. Enumerable.Range(0, 50).SelectMany(i => RawStream.Frame((uint)i, TestNode.Read("key")))]);
 

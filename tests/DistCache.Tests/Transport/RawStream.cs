@@ -17,7 +17,9 @@ internal sealed class RawStream : IDisposable
 
     public RawStream(PeerAddress address, byte[] firstBytes, string path = GrpcProtocol.ExchangePath, HttpMessageInvoker? client = null)
     {
-        _client = client ?? new HttpMessageInvoker(new SocketsHttpHandler { UseProxy = false });
+        var isLean = path == GrpcProtocol.ExchangePath && CarrierTest.Current != DistCache.Transport.DataCarrier.Libraries;
+        _client = client
+            ?? new(new SocketsHttpHandler { UseProxy = false, ConnectCallback = isLean ? LeanOpeningStream.ConnectAsync : null });
         _content = new DuplexContent(() => firstBytes);
         var request = new HttpRequestMessage(HttpMethod.Post, new Uri($"http://{address}{path}"))
         {
@@ -28,6 +30,13 @@ internal sealed class RawStream : IDisposable
         request.Headers.TE.Add(new TransferCodingWithQualityHeaderValue("trailers"));
         _response = _client.SendAsync(request, CancellationToken.None);
     }
+
+    /// <summary>
+    /// A stream that Kestrel serves in every run, for tests that need HTTP/2's small windows and frames. LeanCarrierTests has the
+    /// counterparts for the lean listener, which is slowed down by TCP alone.
+    /// </summary>
+    public static RawStream ToKestrel(PeerAddress address, byte[] firstBytes) =>
+        new(address, firstBytes, client: new HttpMessageInvoker(new SocketsHttpHandler { UseProxy = false }));
 
     /// <summary>A body with its gRPC prefix.</summary>
     public static byte[] Frame(Action<MessageBuffer> write)

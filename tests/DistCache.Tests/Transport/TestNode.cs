@@ -12,11 +12,29 @@ internal sealed class TestNode : IPeerHandler, IAsyncDisposable
 {
     public static readonly TimeSpan Patience = DistCache.Tests.Patience.Time;
 
-    private TestNode(string name, TransportSettings settings, TimeProvider clockTime, TimeProvider time, ILogger logger)
+    private TestNode(
+        string name,
+        TransportSettings settings,
+        TimeProvider clockTime,
+        TimeProvider time,
+        ILogger logger,
+        DataCarrier? carrier = null
+    )
     {
         Identity = new NodeIdentity(NodeName.Parse(name), 1_000);
         Clock = new HybridClock(clockTime);
-        Transport = new PeerTransport(settings with { IsServing = () => IsServing }, () => Identity, Clock, this, time, logger);
+        Transport = new PeerTransport(
+            settings with
+            {
+                IsServing = () => IsServing,
+                Carrier = carrier ?? CarrierTest.Current,
+            },
+            () => Identity,
+            Clock,
+            this,
+            time,
+            logger
+        );
     }
 
     public PeerTransport Transport { get; }
@@ -42,6 +60,7 @@ internal sealed class TestNode : IPeerHandler, IAsyncDisposable
     /// <param name="tls">Its certificates; null for plain text.</param>
     /// <param name="logger">Null for none.</param>
     /// <param name="keepAlive">Null for what nodes do.</param>
+    /// <param name="carrier">Null for that of the running test.</param>
     public static TestNode Create(
         string name,
         string cluster = "test",
@@ -50,7 +69,8 @@ internal sealed class TestNode : IPeerHandler, IAsyncDisposable
         TimeProvider? time = null,
         TlsOptions? tls = null,
         ILogger? logger = null,
-        KeepAlive? keepAlive = null
+        KeepAlive? keepAlive = null,
+        DataCarrier? carrier = null
     )
     {
         time ??= TimeProvider.System;
@@ -69,7 +89,7 @@ internal sealed class TestNode : IPeerHandler, IAsyncDisposable
             },
             KeepAlive = keepAlive ?? KeepAlive.Default,
         };
-        return new TestNode(name, settings, clockTime ?? TimeProvider.System, time, logger);
+        return new TestNode(name, settings, clockTime ?? TimeProvider.System, time, logger, carrier);
     }
 
     public static async Task<TestNode> StartAsync(
@@ -81,10 +101,11 @@ internal sealed class TestNode : IPeerHandler, IAsyncDisposable
         int port = 0,
         TlsOptions? tls = null,
         ILogger? logger = null,
-        KeepAlive? keepAlive = null
+        KeepAlive? keepAlive = null,
+        DataCarrier? carrier = null
     )
     {
-        var node = Create(name, cluster, secret, clockTime, time, tls, logger, keepAlive);
+        var node = Create(name, cluster, secret, clockTime, time, tls, logger, keepAlive, carrier);
         node.Address = await node.Transport.StartAsync(new PeerAddress("127.0.0.1", port), CancellationToken.None);
         return node;
     }

@@ -328,6 +328,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         {
             Security = new PeerSecurity(Options).ToPolicy(_time, Logger),
             Features = NodeMembership.FeaturesOf(Options),
+            Carrier = cluster.LeanCarrier ? DataCarrier.Lean : DataCarrier.Libraries,
             Application = Shorten(application),
             IsClusterNamed = cluster.Name != ClusterOptions.DefaultName,
             ResolveSeeds = _seedHashes.ResolveAsync,

@@ -15,7 +15,6 @@ internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket
     private readonly byte[] _bytes = new byte[64 << 10];
     private int _start;
     private int _end;
-    private long _writes;
     private volatile int _firstByte = -1;
 
     /// <summary>The first byte that the peer has sent; null while it has sent nothing.</summary>
@@ -24,17 +23,8 @@ internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket
     /// <summary>True if the peer began with the frame SETTINGS of HTTP/2. A server of HTTP/1.1 may begin with GOAWAY instead.</summary>
     public bool BeganWithSettings { get; private set; }
 
-    /// <summary>The number of writes to the socket so far.</summary>
-    public long Writes => Volatile.Read(ref _writes);
-
     public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
         _start < _end ? new ValueTask<int>(Take(buffer.Span)) : FillAsync(buffer, cancellationToken);
-
-    public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
-    {
-        Interlocked.Increment(ref _writes);
-        return base.WriteAsync(buffer, cancellationToken);
-    }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<int> FillAsync(Memory<byte> buffer, CancellationToken cancellationToken)

@@ -26,6 +26,8 @@ internal sealed class ClientStream(
 
     public PeerFeatures Features => peer.Features;
 
+    public bool IsLean => connector.Stream is LeanStream;
+
     /// <summary>Null until the stream runs.</summary>
     public StallDetector? Stall { get; private set; }
 
@@ -33,12 +35,15 @@ internal sealed class ClientStream(
     public async Task<PeerFault> RunAsync()
     {
         var silence = peer.Channel == PeerChannel.Control ? TransportLimits.LongestControlSilence : TransportLimits.LongestSilence;
-        using var stall = Stall = new StallDetector(context.Time, silence, () => Writer.SentBytes, GiveUp);
+
+        // The lean carrier has no window. Its socket accepts megabytes on a cut link, so that is no sign of life.
+        using var stall = Stall = new StallDetector(context.Time, silence, () => IsLean ? 0 : Writer.SentBytes, GiveUp);
         using var closing = context.Closing.Token.OnCancel(() => _end.TrySetResult(PeerConnection.Closing));
 
         Task.Run(WriteLoopAsync).Forget();
-        Task.Run(() => ReadLoopAsync(new MessageReceiver(context, peer, OnReply), connector.WaitForBytesAsync())).Forget();
+        Task.Run(() => ReadLoopAsync(new MessageReceiver(context, peer, OnReply), ReadAsync())).Forget();
         var fault = await _end.Task.ConfigureAwait(false);
+        await SocketPoller.LeaveAsync();
         Writer.Close(finishLong: false);
         return fault;
     }
@@ -51,7 +56,7 @@ internal sealed class ClientStream(
     {
         try
         {
-            await Writer.RunAsync(connector.SendAsync).ConfigureAwait(false);
+            await Writer.RunAsync(connector.Stream.SendAsync).ConfigureAwait(false);
         }
         catch (OutOfMemoryException)
         {
@@ -65,24 +70,22 @@ internal sealed class ClientStream(
 
     /// <summary>
     /// Reads the available replies, starts the next read, and then runs the continuations of the completed calls. The continuations may
-    /// block, so this must run on a thread-pool thread that nothing waits for.
+    /// block, so they run here only on a thread-pool thread that nothing waits for.
     /// </summary>
     [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
-    private async Task ReadLoopAsync(MessageReceiver receiver, ValueTask<int> arrival)
+    private async Task ReadLoopAsync(MessageReceiver receiver, ValueTask<Batch?> arrival)
     {
         try
         {
-            while (
-                await arrival.ConfigureAwait(false) == 0 && await connector.Replies.MoveNext(CancellationToken.None).ConfigureAwait(false)
-            )
+            while (await arrival.ConfigureAwait(false) is { } batch)
             {
                 Stall!.Heard(context.Time.GetTimestamp());
-                receiver.Begin(connector.Replies.Current);
+                receiver.Begin(batch);
                 while (receiver.HandleNext()) { }
 
                 pending.Flush();
-                arrival = connector.WaitForBytesAsync();
-                if (!arrival.IsCompleted)
+                arrival = ReadAsync();
+                if (!arrival.IsCompleted && !SocketPoller.IsCurrentThread)
                 {
                     // From here on another thread may be reading.
                     _ = ReadLoopAsync(receiver, arrival);
@@ -97,6 +100,7 @@ internal sealed class ClientStream(
         }
         catch (ProtocolViolationException violation)
         {
+            await SocketPoller.LeaveAsync();
             Metrics.ChannelRefused(violation.Cause);
             Log.PeerMisbehaved(context.Logger, address, peer.Channel, violation.Message);
             _end.TrySetResult(new PeerFault(FaultKind.Refused, $"{address}: {violation.Message}"));
@@ -113,6 +117,8 @@ internal sealed class ClientStream(
 
         context.Completions.Schedule();
     }
+
+    private ValueTask<Batch?> ReadAsync() => connector.Stream.ReadAsync(CancellationToken.None);
 
     private void OnReply(MessageHead head, ref BodyReader reader, Batch memory)
     {

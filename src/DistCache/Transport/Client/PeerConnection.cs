@@ -41,6 +41,9 @@ internal sealed class PeerConnection(
     private bool _wasWoken;
     private bool _wakeAgain;
 
+    /// <summary>The peer for which something other than a lean listener has answered, as a proxy for HTTP/2 does.</summary>
+    private NodeIdentity? _withoutLean;
+
     /// <summary>How many dials in succession were refused, and the last of these refusals.</summary>
     private (int Count, long At, string Reason) _refusals;
 
@@ -49,6 +52,18 @@ internal sealed class PeerConnection(
 
     /// <summary>True if there is neither a stream nor a running dial.</summary>
     public bool IsIdle { get; private set; } = true;
+
+    /// <summary>Whether the lean carrier carries the open stream; null if there is no stream.</summary>
+    public bool? IsLean => _stream?.IsLean;
+
+    /// <summary>A peer that has not said its features yet is tried, because the answer decides in any case.</summary>
+    private bool TriesLean =>
+        channel == PeerChannel.Data
+        && context.Settings.Carrier != DataCarrier.Libraries
+        && (
+            (channels[(int)PeerChannel.Control].Peer ?? Peer) is not { } known
+            || (known.Features.HasFlag(PeerFeatures.LeanCarrier) && known.Identity != _withoutLean)
+        );
 
     /// <summary>Created by the first call, under the lock.</summary>
     private PendingRequests Pending =>
@@ -184,7 +199,7 @@ internal sealed class PeerConnection(
             return;
         }
 
-        using var connector = new PeerConnector(context, address, channel);
+        using var connector = new PeerConnector(context, address, channel, TriesLean);
         var (peer, fault) = await connector.DialAsync().ConfigureAwait(false);
         if (peer is null)
         {
@@ -192,6 +207,7 @@ internal sealed class PeerConnection(
             return;
         }
 
+        _withoutLean = connector.MetOtherListener ? peer.Identity : _withoutLean;
         var since = context.Time.GetTimestamp();
         var stream = new ClientStream(context, address, peer, connector, Pending);
         var running = stream.RunAsync();
@@ -216,8 +232,24 @@ internal sealed class PeerConnection(
             FailureLog.Shared.Report(nameof(PeerConnection), exception);
         }
 
-        Pending.Flush();
-        End(await running.ConfigureAwait(false), context.Time.GetElapsedTime(since));
+        CountStream(stream, 1);
+        try
+        {
+            Pending.Flush();
+            End(await running.ConfigureAwait(false), context.Time.GetElapsedTime(since));
+        }
+        finally
+        {
+            CountStream(stream, -1);
+        }
+    }
+
+    private void CountStream(ClientStream stream, int change)
+    {
+        if (channel == PeerChannel.Data)
+        {
+            Metrics.DataChannels(change, stream.IsLean);
+        }
     }
 
     /// <param name="fault">The fault for the pending calls.</param>

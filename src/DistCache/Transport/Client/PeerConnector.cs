@@ -12,7 +12,11 @@ namespace DistCache.Transport;
 /// Dials one channel: opens a dedicated connection, exchanges the Hello messages and, with a shared secret, the proofs, all within
 /// <see cref="TransportLimits.HandshakeTimeout"/>. A failure is returned as a fault with its reason, never thrown.
 /// </summary>
-internal sealed class PeerConnector(TransportContext context, PeerAddress address, PeerChannel channel) : IDisposable
+/// <param name="context">The node's transport.</param>
+/// <param name="address">The peer.</param>
+/// <param name="channel">The channel.</param>
+/// <param name="triesLean">Whether the lean carrier is tried before the libraries.</param>
+internal sealed class PeerConnector(TransportContext context, PeerAddress address, PeerChannel channel, bool triesLean) : IDisposable
 {
     /// <summary>The error codes of HTTP/2 with which a stopping server turns a stream away.</summary>
     private const long NoError = 0;
@@ -22,17 +26,21 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
 
     private readonly byte[] _nonce = RandomNumberGenerator.GetBytes(Hello.NonceBytes);
     private readonly TimeLimit _lifetime = new(TransportLimits.HandshakeTimeout, context.Time);
+    private readonly LeanDial? _lean = triesLean ? new(context, address) : null;
     private AsyncDuplexStreamingCall<Batch, Batch>? _call;
     private BufferedSocketStream? _socket;
     private DialledTlsStream? _tls;
-    private RequestStream? _requests;
-    private Stream? _replies;
+    private IBatchStream? _stream;
     private bool _hasSentProof;
 
     /// <summary>True if the dial has arrived at this node's own port.</summary>
     public bool IsSelf { get; set; }
 
-    public IAsyncStreamReader<Batch> Replies => _call!.ResponseStream;
+    /// <summary>The stream of a dial that has succeeded.</summary>
+    public IBatchStream Stream => _stream!;
+
+    /// <inheritdoc cref="LeanDial.MetOtherListener"/>
+    public bool MetOtherListener => _lean is { MetOtherListener: true };
 
     private ConnectionKind Kind => context.Settings.Security.SentKind;
 
@@ -83,25 +91,14 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         finally
         {
             context.Dials.TryRemove(new Guid(_nonce), out _);
+
+            // Not sooner: Kestrel would log a connection that closes before Kestrel has read its request.
+            if (_stream is not LeanStream)
+            {
+                _lean?.Dispose();
+            }
         }
     }
-
-    /// <summary>Sends one gRPC message. If more messages follow at once, its bytes may stay buffered until they do.</summary>
-    public async Task SendAsync(Batch batch, bool isFollowed = false)
-    {
-        await _call!.RequestStream.WriteAsync(batch).ConfigureAwait(false);
-        if (!isFollowed || _requests!.Length >= TransportLimits.BatchBytes)
-        {
-            // The exception is ignored: the reader sees the same failure, and also gets the peer's status.
-            await _requests!.SendAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
-
-    /// <summary>
-    /// A zero-byte read, which completes with 0 when data is available. Waiting inside gRPC instead would allocate about a kilobyte of
-    /// tasks for each message.
-    /// </summary>
-    public ValueTask<int> WaitForBytesAsync() => _replies!.ReadAsync(Memory<byte>.Empty);
 
     /// <summary>
     /// Converts the end of a stream to a fault, from the peer's final status or from the exception that broke the connection.
@@ -124,6 +121,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     {
         _lifetime.Cancel();
         _call?.Dispose();
+        _lean?.Dispose();
     }
 
     /// <summary>
@@ -132,7 +130,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     internal static string AuthorityOf(PeerAddress address) =>
         address.Host.Contains(':') ? address.ToString() : $"{new Uri($"http://{address}").IdnHost}:{address.Port}";
 
-    private async Task<Hello> GreetAsync()
+    private GrpcDialledStream CallWithLibraries()
     {
         // The HTTP client pools connections by host, so a unique host name gives this dial a connection of its own.
         var scheme = Kind == ConnectionKind.ClearText ? "http" : "https";
@@ -147,9 +145,16 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         );
         _call = grpc.CreateCallInvoker()
             .AsyncDuplexStreamingCall(PeerService.Exchange, null, new CallOptions(cancellationToken: _lifetime.Token));
+        return new GrpcDialledStream(_call);
+    }
+
+    private async Task<Hello> GreetAsync()
+    {
+        _stream = _lean is null ? null : await _lean.TryOpenAsync(_lifetime.Token).ConfigureAwait(false);
+        _stream ??= CallWithLibraries();
         var secret = context.Settings.Security.SentSecret;
         var own = context.CreateHello(channel, _nonce, hasSecret: secret is not null);
-        await SendAsync(new Batch(ControlCodec.Write(own))).ConfigureAwait(false);
+        await SendAsync(ControlCodec.Write(own)).ConfigureAwait(false);
 
         var peer = ControlCodec.ReadHello(await ReadAsync().ConfigureAwait(false));
         if (IsSelf || peer.Nonce.Span.SequenceEqual(_nonce))
@@ -165,7 +170,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         context.Check(peer, expectsSecret: own.HasSecret);
         if (secret is not null)
         {
-            await SendAsync(new Batch(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByDialler(secret, own, peer))))
+            await SendAsync(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByDialler(secret, own, peer)))
                 .ConfigureAwait(false);
             _hasSentProof = true;
             var proof = ControlCodec.ReadProof(await ReadAsync().ConfigureAwait(false));
@@ -178,13 +183,18 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         // Not before the proof: an unauthenticated peer must not move this node's clock.
         await context.WelcomeAsync(peer).ConfigureAwait(false);
         _lifetime.CancelAfter(Timeout.InfiniteTimeSpan);
+        Stream.Open(channel);
         return peer;
     }
 
+    /// <summary>A failure is ignored: the next read sees the same failure, and also gets the peer's status.</summary>
+    private async Task SendAsync(ReadOnlyMemory<byte> message) =>
+        await Stream.SendAsync(new Batch(message)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+    /// <summary>The libraries have the time limit already, and a token for one read would hide the reason of their failure.</summary>
     private async Task<ReadOnlyMemory<byte>> ReadAsync() =>
-        await Replies.MoveNext(CancellationToken.None).ConfigureAwait(false)
-            ? Replies.Current.Bytes
-            : throw new RpcException(Status.DefaultSuccess);
+        (await Stream.ReadAsync(_stream is LeanStream ? _lifetime.Token : CancellationToken.None).ConfigureAwait(false))?.Bytes
+        ?? throw new RpcException(Status.DefaultSuccess);
 
     private PeerFault ToFault(Exception exception) =>
         exception switch
@@ -199,6 +209,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             ),
             _ when Kind == ConnectionKind.ClearText && _socket is { FirstByte: FirstByte.TlsAlert } => FirstByte.Mismatch(address, Kind),
             RpcException { Status.DebugException: null } end => ToFault(end.Status),
+            _ when _stream is LeanStream => ClosedEarly(),
             _ when Find<SocketException>(exception) is { SocketErrorCode: SocketError.ConnectionRefused } => new PeerFault(
                 FaultKind.NotListening,
                 $"{address} refuses connections: nothing listens there."
@@ -279,7 +290,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         _socket = new BufferedSocketStream(socket);
 
         // Close the socket explicitly, or the HTTP client would keep it in its pool.
-        _lifetime.Token.OnCancel(static stream => ((Stream)stream!).Dispose(), _socket);
+        _lifetime.Token.OnCancel(static stream => ((IDisposable)stream!).Dispose(), _socket);
         context.Connected?.Invoke(((IPEndPoint)socket.LocalEndPoint!).Address, true);
         if (Kind == ConnectionKind.ClearText)
         {
@@ -291,23 +302,15 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         return secured;
     }
 
-    /// <summary>
-    /// Sits between gRPC and the HTTP client. Associates the HTTP request with this dial, and routes the request body through a
-    /// <see cref="RequestStream"/>.
-    /// </summary>
+    /// <summary>Sits between gRPC and the HTTP client, and associates the HTTP request with this dial.</summary>
     private sealed class DialHandler(PeerConnector connector, PeerAddress address, HttpMessageHandler http) : DelegatingHandler(http)
     {
-        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
         {
             request.Options.Set(Key, connector);
             request.Headers.Host = AuthorityOf(address);
             request.VersionPolicy = HttpVersionPolicy.RequestVersionExact;
-            request.Content = new RequestContent(request.Content!, stream =>
-                connector._requests = new RequestStream(stream, () => connector._socket!.Writes)
-            );
-            var response = await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
-            connector._replies = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
-            return response;
+            return base.SendAsync(request, cancellationToken);
         }
     }
 }

@@ -1,9 +1,5 @@
-using System.Buffers;
-using System.Buffers.Binary;
-using System.IO.Pipelines;
 using System.Security.Cryptography;
 using Grpc.Core;
-using Microsoft.AspNetCore.Http;
 
 namespace DistCache.Transport;
 
@@ -16,15 +12,9 @@ internal static class ServerHandshake
 {
     /// <summary>Runs the handshake, and returns the client's Hello once the client is accepted.</summary>
     /// <exception cref="ProtocolViolationException">The client is rejected.</exception>
-    public static async Task<Hello> GreetAsync(
-        TransportContext context,
-        UnauthenticatedStream stream,
-        IAsyncStreamReader<Batch> requests,
-        IServerStreamWriter<Batch> replies,
-        HttpContext http
-    )
+    public static async Task<Hello> GreetAsync(TransportContext context, IServedStream stream, UnauthenticatedStream admission)
     {
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(stream.Patience, http.RequestAborted, context.Closing.Token);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(admission.Patience, stream.Aborted, context.Closing.Token);
         try
         {
             var dialler = ControlCodec.ReadHello(await ReadAsync().ConfigureAwait(false));
@@ -41,12 +31,12 @@ internal static class ServerHandshake
             {
                 // Accept before sending the Hello, because the connection may decide this node's address and name.
                 await AcceptAsync(dialler).ConfigureAwait(false);
-                await replies.WriteAsync(new Batch(ControlCodec.Write(CreateHello(dialler)))).ConfigureAwait(false);
+                await stream.SendAsync(new Batch(ControlCodec.Write(CreateHello(dialler)))).ConfigureAwait(false);
                 return dialler;
             }
 
             var own = CreateHello(dialler);
-            await replies.WriteAsync(new Batch(ControlCodec.Write(own))).ConfigureAwait(false);
+            await stream.SendAsync(new Batch(ControlCodec.Write(own))).ConfigureAwait(false);
             var proof = ControlCodec.ReadProof(await ReadAsync().ConfigureAwait(false));
             var secret = security.ProofSecrets.FirstOrDefault(accepted =>
                 CryptographicOperations.FixedTimeEquals(proof.Span, SharedSecretProof.ByDialler(accepted, dialler, own))
@@ -57,12 +47,12 @@ internal static class ServerHandshake
                 );
 
             await AcceptAsync(dialler).ConfigureAwait(false);
-            await replies
-                .WriteAsync(new Batch(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByListener(secret, dialler, own))))
+            await stream
+                .SendAsync(new Batch(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByListener(secret, dialler, own))))
                 .ConfigureAwait(false);
             return dialler;
         }
-        catch (OperationCanceledException) when (stream.Patience.IsCancellationRequested)
+        catch (OperationCanceledException) when (admission.Patience.IsCancellationRequested)
         {
             throw new ProtocolViolationException(
                 StatusCode.ResourceExhausted,
@@ -78,36 +68,15 @@ internal static class ServerHandshake
         async Task AcceptAsync(Hello dialler)
         {
             await context.WelcomeAsync(dialler).ConfigureAwait(false);
-            stream.Accept();
-            if (http.Connection.LocalIpAddress is { } local)
+            admission.Accept();
+            if (stream.LocalAddress is { } local)
             {
                 context.Connected?.Invoke(local, false);
             }
         }
 
-        async Task<ReadOnlyMemory<byte>> ReadAsync()
-        {
-            await CheckLengthAsync(http.Request.BodyReader, either.Token).ConfigureAwait(false);
-            return await requests.MoveNext(either.Token).ConfigureAwait(false)
-                ? requests.Current.Bytes
-                : throw ProtocolViolationException.Malformed("The stream ends before the handshake is complete.");
-        }
-    }
-
-    /// <summary>Looks at the prefix of the next gRPC message, a flag and the length, before gRPC buffers the whole message.</summary>
-    private static async Task CheckLengthAsync(PipeReader body, CancellationToken cancellationToken)
-    {
-        const int PrefixBytes = 1 + sizeof(uint);
-        var buffer = (await body.ReadAtLeastAsync(PrefixBytes, cancellationToken).ConfigureAwait(false)).Buffer;
-        var length = buffer.Length < PrefixBytes ? 0 : BinaryPrimitives.ReadUInt32BigEndian(buffer.Slice(1, sizeof(uint)).ToArray());
-
-        // The last byte of the prefix stays unexamined, so that gRPC's read returns at once.
-        body.AdvanceTo(buffer.Start, buffer.GetPosition(Math.Min(buffer.Length, PrefixBytes - 1)));
-        if (length > TransportLimits.HandshakeMessageBytes)
-        {
-            throw ProtocolViolationException.OverLimit(
-                $"A message of {length} bytes, where at most {TransportLimits.HandshakeMessageBytes} are allowed."
-            );
-        }
+        async Task<ReadOnlyMemory<byte>> ReadAsync() =>
+            (await stream.ReadAsync(either.Token).ConfigureAwait(false))?.Bytes
+            ?? throw ProtocolViolationException.Malformed("The stream ends before the handshake is complete.");
     }
 }

@@ -43,28 +43,12 @@ internal static class TlsHandshake
         CancellationToken cancellationToken
     )
     {
-        var (serverName, identity) = ForDialler(context, address);
         string? flaw = null;
+        var options = CreateClientOptions(context, address, found => flaw = found);
         var stream = new DialledTlsStream(connection);
         try
         {
-            await stream
-                .AuthenticateAsClientAsync(
-                    new SslClientAuthenticationOptions
-                    {
-                        TargetHost = serverName,
-                        ClientCertificateContext = identity.Certificate,
-                        ApplicationProtocols = [SslApplicationProtocol.Http2],
-                        CertificateChainPolicy = identity.Chain,
-                        EnabledSslProtocols = Allowed,
-                        AllowRenegotiation = false,
-                        AllowTlsResume = false,
-                        RemoteCertificateValidationCallback = (_, certificate, chain, errors) =>
-                            (flaw = identity.FindFlaw(certificate, chain, errors)) is null,
-                    },
-                    cancellationToken
-                )
-                .ConfigureAwait(false);
+            await stream.AuthenticateAsClientAsync(options, cancellationToken).ConfigureAwait(false);
             return stream.NegotiatedApplicationProtocol == SslApplicationProtocol.Http2
                 ? stream
                 : throw Refused(address, "it speaks TLS, but not HTTP/2 over it.");
@@ -87,6 +71,74 @@ internal static class TlsHandshake
             await stream.DisposeAsync().ConfigureAwait(false);
             throw;
         }
+    }
+
+    /// <summary>Runs the client's handshake for the lean carrier. After a failure, <see cref="DialAsync"/> finds the reason.</summary>
+    public static Task<SslStream> DialLeanAsync(
+        TransportContext context,
+        Stream connection,
+        PeerAddress address,
+        CancellationToken cancellationToken
+    )
+    {
+        var options = CreateClientOptions(context, address, static _ => { });
+        options.ApplicationProtocols!.Add(LeanProtocol.TlsMark);
+        return SecureAsync(connection, stream => stream.AuthenticateAsClientAsync(options, cancellationToken));
+    }
+
+    /// <summary>Runs the server's handshake for the lean carrier, by the same rules as <see cref="Serve"/>.</summary>
+    public static Task<SslStream> AcceptLeanAsync(
+        TransportContext context,
+        Stream connection,
+        UnauthenticatedConnection newcomer,
+        CancellationToken cancellationToken
+    ) =>
+        SecureAsync(connection, stream =>
+            stream.AuthenticateAsServerAsync(
+                (_, client, _, _) => ValueTask.FromResult(ForListener(context, client.ServerName, newcomer)),
+                state: null,
+                cancellationToken
+            )
+        );
+
+    private static async Task<SslStream> SecureAsync(Stream connection, Func<SslStream, Task> authenticate)
+    {
+        var stream = new SslStream(connection);
+        try
+        {
+            await authenticate(stream).ConfigureAwait(false);
+            return stream;
+        }
+        catch
+        {
+            await stream.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    private static SslClientAuthenticationOptions CreateClientOptions(
+        TransportContext context,
+        PeerAddress address,
+        Action<string?> onChecked
+    )
+    {
+        var (serverName, identity) = ForDialler(context, address);
+        return new SslClientAuthenticationOptions
+        {
+            TargetHost = serverName,
+            ClientCertificateContext = identity.Certificate,
+            ApplicationProtocols = [SslApplicationProtocol.Http2],
+            CertificateChainPolicy = identity.Chain,
+            EnabledSslProtocols = Allowed,
+            AllowRenegotiation = false,
+            AllowTlsResume = false,
+            RemoteCertificateValidationCallback = (_, certificate, chain, errors) =>
+            {
+                var flaw = identity.FindFlaw(certificate, chain, errors);
+                onChecked(flaw);
+                return flaw is null;
+            },
+        };
     }
 
     private static (string ServerName, TlsIdentity Identity) ForDialler(TransportContext context, PeerAddress address)

@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using System.IO.Pipelines;
 using System.Net;
 using System.Net.Sockets;
 using DistCache.Diagnostics;
@@ -11,7 +12,6 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Transport;
@@ -24,6 +24,9 @@ internal sealed class PeerServer : IAsyncDisposable
 {
     /// <summary>How long a stopping server waits for its connections to close. Connections that remain are aborted.</summary>
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(2);
+
+    /// <summary>Enough for the opening of a lean dialler, and for the first message of its TLS handshake.</summary>
+    private const int PeekedBytes = 4 << 10;
 
     private const string NoRequest = "It closed without a request over HTTP/2.";
     private const string NoTls = "It closed without a request over HTTP/2 and TLS: it may not take this node's certificate.";
@@ -38,6 +41,7 @@ internal sealed class PeerServer : IAsyncDisposable
     private readonly TransportContext _context;
     private readonly WebApplication _application;
     private readonly IServer _server;
+    private readonly LeanListener _lean;
     private readonly string _host;
     private readonly UnauthenticatedConnectionLimit _unauthenticated = new();
     private ListenOptions? _listener;
@@ -48,25 +52,12 @@ internal sealed class PeerServer : IAsyncDisposable
         _context = context;
         _host = host;
         var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ContentRootPath = AppContext.BaseDirectory });
-        builder
-            .WebHost.UseKestrelCore()
-            .UseSockets(sockets =>
-            {
-                sockets.UnsafePreferInlineScheduling = true;
-
-                // Otherwise each read takes two system calls, one of which only waits. The cost is one buffer for each idle connection.
-                sockets.WaitForDataBeforeAllocatingBuffer = false;
-            })
-            .ConfigureKestrel(kestrel => Configure(kestrel, endPoint));
+        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => Configure(kestrel, endPoint));
         var service = new PeerService(context);
+        _lean = new LeanListener(context, service);
         builder
             .Services.AddSingleton<IMeterFactory, PeerMeters>()
-            .AddSingleton<IMemoryPoolFactory<byte>, ServerMemoryPool>()
-            .AddSingleton<SocketTransportFactory>()
-            .AddSingleton<IConnectionListenerFactory>(services => new GuardedListener.Factory(
-                services.GetRequiredService<SocketTransportFactory>(),
-                context.Time
-            ))
+            .AddSingleton<IConnectionListenerFactory>(new GuardedListener.Factory(new PortListener.Factory(), context.Time))
             .AddSingleton(service)
             .AddSingleton<Grpc.AspNetCore.Server.Model.IServiceMethodProvider<PeerService>>(service)
             .AddGrpc(options =>
@@ -189,7 +180,7 @@ internal sealed class PeerServer : IAsyncDisposable
 
             // Kestrel's TLS covers a whole listener. Clear text skips it, and goes to the step behind it.
             ConnectionDelegate? http2 = null;
-            listener.Use(tls => connection => AdmitAsync(connection, tls, http2!));
+            listener.Use(tls => connection => AdmitAsync((AcceptedConnection)connection, tls, http2!));
             if (_context.Settings.Security.AcceptsTls)
             {
                 TlsHandshake.Serve(listener, _context);
@@ -202,7 +193,7 @@ internal sealed class PeerServer : IAsyncDisposable
     /// <summary>
     /// Enforces the connection limit, and reports connections that end without any request, because their clients do not speak HTTP/2.
     /// </summary>
-    private async Task AdmitAsync(ConnectionContext connection, ConnectionDelegate tls, ConnectionDelegate http2)
+    private async Task AdmitAsync(AcceptedConnection connection, ConnectionDelegate tls, ConnectionDelegate http2)
     {
         if (IsFull(Interlocked.Increment(ref _connections), _unauthenticated.Leaving))
         {
@@ -218,11 +209,20 @@ internal sealed class PeerServer : IAsyncDisposable
         var isPlain = security.AcceptsClearText;
         try
         {
+            if (await TryTakeLeanAsync(connection).ConfigureAwait(false) is var (socket, isTls))
+            {
+                isPlain = !isTls;
+                await _lean.ServeAsync(socket, isTls, newcomer, $"{connection.RemoteEndPoint}").ConfigureAwait(false);
+                return;
+            }
+
+            connection.PassToKestrel();
+            newcomer.CountTransport();
             var heartbeat = connection.Features.GetRequiredFeature<IConnectionHeartbeatFeature>();
             connection.Features.Set<IConnectionHeartbeatFeature>(
                 new ServerKeepAlive(newcomer, heartbeat, _context.Time, _context.Settings.KeepAlive.Timeout)
             );
-            var first = await PeekAsync(newcomer).ConfigureAwait(false);
+            var first = await PeekAsync(connection.Transport.Input).ConfigureAwait(false);
             switch (first)
             {
                 case null:
@@ -267,12 +267,27 @@ internal sealed class PeerServer : IAsyncDisposable
         }
     }
 
-    /// <summary>Returns the client's first byte, and leaves it unread; null if the connection ends before.</summary>
-    private static async Task<byte?> PeekAsync(UnauthenticatedConnection connection)
+    /// <summary>The socket of a lean dialler whose kind of connection the port accepts; null for every other client.</summary>
+    private async Task<(LeanSocket Socket, bool IsTls)?> TryTakeLeanAsync(AcceptedConnection connection)
     {
-        var buffer = (await connection.Input.ReadAsync().ConfigureAwait(false)).Buffer;
+        if (_context.Settings.Carrier == DataCarrier.Libraries)
+        {
+            return null;
+        }
+
+        var (socket, first) = (connection.Watch(_context.Sockets), new byte[PeekedBytes]);
+        var count = await socket.PeekAsync(first).ConfigureAwait(false);
+        var isTls = first[0] == FirstByte.TlsHandshake;
+        var isAccepted = isTls ? _context.Settings.Security.AcceptsTls : _context.Settings.Security.AcceptsClearText;
+        return isAccepted && LeanProtocol.IsLeanDialler(first.AsSpan(0, count)) ? (socket, isTls) : null;
+    }
+
+    /// <summary>Returns the client's first byte, and leaves it unread; null if the connection ends before.</summary>
+    private static async Task<byte?> PeekAsync(PipeReader input)
+    {
+        var buffer = (await input.ReadAsync().ConfigureAwait(false)).Buffer;
         byte? first = buffer.IsEmpty ? null : buffer.FirstSpan[0];
-        connection.Input.AdvanceTo(buffer.Start);
+        input.AdvanceTo(buffer.Start);
         return first;
     }
 

@@ -47,25 +47,28 @@ internal sealed class PeerService(TransportContext context) : IServiceMethodProv
     /// <summary>The client's address, for the log.</summary>
     public static string AddressOf(HttpContext http) => $"{http.Connection.RemoteIpAddress}:{http.Connection.RemotePort}";
 
-    private async Task ExchangeAsync(IAsyncStreamReader<Batch> requests, IServerStreamWriter<Batch> replies, ServerCallContext call)
+    /// <summary>Serves a peer's stream, on either carrier. Returns the status that ends it; null if the stream was aborted.</summary>
+    /// <param name="stream">The stream, before its handshake.</param>
+    /// <param name="admission">Its limits until the handshake is complete.</param>
+    /// <param name="from">The dialler's address, for the log.</param>
+    public async Task<Status?> ServeAsync(IServedStream stream, UnauthenticatedStream admission, string from)
     {
-        var http = call.GetHttpContext();
         Hello? dialler = null;
         try
         {
-            var stream = http.Features.GetRequiredFeature<UnauthenticatedStream>();
-            dialler = await ServerHandshake.GreetAsync(context, stream, requests, replies, http).ConfigureAwait(false);
-            await new ServerStream(context, http, requests, replies, dialler).RunAsync().ConfigureAwait(false);
+            dialler = await ServerHandshake.GreetAsync(context, stream, admission).ConfigureAwait(false);
+            stream.Open(dialler.Channel);
+            await new ServerStream(context, stream, dialler).RunAsync().ConfigureAwait(false);
         }
         catch (Exception exception) when (ProtocolViolationException.OfStream(exception) is { } violation)
         {
             Metrics.ChannelRefused(violation.Cause);
             if (violation.Cause != "self")
             {
-                Log.ChannelRefused(context.Logger, AddressOf(http), violation.Message);
+                Log.ChannelRefused(context.Logger, from, violation.Message);
             }
 
-            throw new RpcException(new Status(violation.Status, violation.Message));
+            return new Status(violation.Status, violation.Message);
         }
         catch (OperationCanceledException) when (dialler is null && context.Closing.IsCancellationRequested)
         {
@@ -74,18 +77,27 @@ internal sealed class PeerService(TransportContext context) : IServiceMethodProv
         catch (Exception exception) when (exception is IOException or OperationCanceledException or InvalidOperationException)
         {
             // The connection is gone: nothing can be answered.
-            http.Abort();
+            stream.Abort();
+            return null;
         }
-        catch (Exception exception) when (exception is not RpcException)
+        catch (Exception exception)
         {
             // Kestrel ends the stream, but the peer port's instance of it has no log.
             FailureLog.Shared.Report(nameof(ServerStream), exception);
             throw;
         }
 
-        if (context.Closing.IsCancellationRequested)
+        return context.Closing.IsCancellationRequested ? new Status(StatusCode.Unavailable, "The node is closing.") : Status.DefaultSuccess;
+    }
+
+    private async Task ExchangeAsync(IAsyncStreamReader<Batch> requests, IServerStreamWriter<Batch> replies, ServerCallContext call)
+    {
+        var http = call.GetHttpContext();
+        var admission = http.Features.GetRequiredFeature<UnauthenticatedStream>();
+        var end = await ServeAsync(new GrpcServedStream(http, requests, replies), admission, AddressOf(http)).ConfigureAwait(false);
+        if (end is { StatusCode: not StatusCode.OK } status)
         {
-            throw new RpcException(new Status(StatusCode.Unavailable, "The node is closing."));
+            throw new RpcException(status);
         }
     }
 

@@ -3,8 +3,6 @@ using System.Threading.Channels;
 using DistCache.Diagnostics;
 using DistCache.Guarding;
 using DistCache.Protocol;
-using Grpc.Core;
-using Microsoft.AspNetCore.Http;
 
 namespace DistCache.Transport;
 
@@ -19,13 +17,8 @@ internal sealed class ServerStream
     /// </summary>
     private static readonly TimeSpan LastRepliesTimeout = TimeSpan.FromSeconds(1);
 
-    private static readonly WriteOptions Flushed = new();
-    private static readonly WriteOptions Unflushed = new(WriteFlags.BufferHint);
-
     private readonly TransportContext _context;
-    private readonly HttpContext _http;
-    private readonly IAsyncStreamReader<Batch> _requests;
-    private readonly IServerStreamWriter<Batch> _replies;
+    private readonly IServedStream _stream;
     private readonly Hello _dialler;
     private readonly MessageReceiver _receiver;
     private readonly BatchWriter _writer;
@@ -36,18 +29,10 @@ internal sealed class ServerStream
     private int _inFlight;
     private bool _isEnding;
 
-    public ServerStream(
-        TransportContext context,
-        HttpContext http,
-        IAsyncStreamReader<Batch> requests,
-        IServerStreamWriter<Batch> replies,
-        Hello dialler
-    )
+    public ServerStream(TransportContext context, IServedStream stream, Hello dialler)
     {
         _context = context;
-        _http = http;
-        _requests = requests;
-        _replies = replies;
+        _stream = stream;
         _dialler = dialler;
         _receiver = new MessageReceiver(context, dialler, OnMessage);
         _writer = new BatchWriter(dialler.Channel, context.Clock, dialler.Features, context.Throttle, () =>
@@ -68,7 +53,7 @@ internal sealed class ServerStream
     public async Task RunAsync()
     {
         Metrics.ServedChannels(1);
-        using var aborted = _http.RequestAborted.OnCancel(static lifetime => ((CancellationTokenSource)lifetime!).Cancel(), _lifetime);
+        using var aborted = _stream.Aborted.OnCancel(static lifetime => ((CancellationTokenSource)lifetime!).Cancel(), _lifetime);
         using var ended = _lifetime.Token.OnCancel(static state => ((ServerStream)state!).OnEnd(), this);
         using var closing = _context.Closing.Token.OnCancel(static stream => ((ServerStream)stream!).EndSoon(), this);
         var writing = WriteLoopAsync();
@@ -108,7 +93,7 @@ internal sealed class ServerStream
     /// </summary>
     private void OnEnd()
     {
-        _http.Abort();
+        _stream.Abort();
         _writer.Close(finishLong: false);
     }
 
@@ -116,15 +101,7 @@ internal sealed class ServerStream
     {
         try
         {
-            await _writer
-                .RunAsync(
-                    (batch, isFollowed) =>
-                    {
-                        _replies.WriteOptions = isFollowed ? Unflushed : Flushed;
-                        return _replies.WriteAsync(batch);
-                    }
-                )
-                .ConfigureAwait(false);
+            await _writer.RunAsync(_stream.SendAsync).ConfigureAwait(false);
         }
         catch (Exception)
         {
@@ -139,9 +116,9 @@ internal sealed class ServerStream
         using var reading = CancellationTokenSource.CreateLinkedTokenSource(_lifetime.Token, _context.Closing.Token);
         try
         {
-            while (await _requests.MoveNext(reading.Token).ConfigureAwait(false))
+            while (await _stream.ReadAsync(reading.Token).ConfigureAwait(false) is { } batch)
             {
-                _receiver.Begin(_requests.Current);
+                _receiver.Begin(batch);
                 for (var isMore = true; isMore; )
                 {
                     isMore = HandleWhatCame();
@@ -157,6 +134,11 @@ internal sealed class ServerStream
         catch (OperationCanceledException) when (_context.Closing.IsCancellationRequested && !_lifetime.IsCancellationRequested)
         {
             // This node is closing.
+        }
+        finally
+        {
+            // The end of a stream cancels its handlers, and may be logged.
+            await SocketPoller.LeaveAsync();
         }
     }
 

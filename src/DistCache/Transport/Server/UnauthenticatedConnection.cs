@@ -29,6 +29,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
     private readonly ITimer _timer;
     private volatile bool _isAccepted;
     private long _streams;
+    private long _receivedBytes;
     private int _rings;
 
     public UnauthenticatedConnection(ConnectionContext connection, UnauthenticatedConnectionLimit limit, TimeProvider time)
@@ -37,8 +38,6 @@ internal sealed class UnauthenticatedConnection : IDisposable
         Address = AddressOf(connection);
         _limit = limit;
         Place = new LinkedListNode<UnauthenticatedConnection>(this);
-        Input = new CountedInput(this, connection.Transport.Input);
-        connection.Transport = new CountedTransport(Input, connection.Transport.Output);
         _timer = time.CreateGuardedTimer(
             static state => ((UnauthenticatedConnection)state!).OnTimer(),
             this,
@@ -47,9 +46,6 @@ internal sealed class UnauthenticatedConnection : IDisposable
         );
         limit.Add(this);
     }
-
-    /// <summary>The bytes that the client sends.</summary>
-    public PipeReader Input { get; }
 
     /// <summary>The client's address, as the limit per address counts it.</summary>
     public IPAddress Address { get; }
@@ -73,6 +69,13 @@ internal sealed class UnauthenticatedConnection : IDisposable
     /// eviction is counted once.
     /// </summary>
     public bool IsEvicted { get; set; }
+
+    /// <summary>Applies the limit of bytes to a connection that Kestrel reads.</summary>
+    public void CountTransport() =>
+        _connection.Transport = new CountedTransport(new CountedInput(this, _connection.Transport.Input), _connection.Transport.Output);
+
+    /// <summary>Applies the limit of bytes to one read of the lean carrier.</summary>
+    public void CountReceived(int bytes) => CheckBytes(_receivedBytes += bytes);
 
     /// <summary>Returns the number of a new stream on this connection, from 1.</summary>
     public long AddStream() => Interlocked.Increment(ref _streams);
@@ -154,6 +157,14 @@ internal sealed class UnauthenticatedConnection : IDisposable
         }
     }
 
+    private void CheckBytes(long total)
+    {
+        if (total > TransportLimits.HandshakeMessageBytes)
+        {
+            Abort($"More than {TransportLimits.HandshakeMessageBytes} bytes before a handshake was complete.");
+        }
+    }
+
     private sealed record CountedTransport(PipeReader Input, PipeWriter Output) : IDuplexPipe;
 
     /// <summary>Counts incoming bytes until the connection is authenticated. After that it only forwards the calls.</summary>
@@ -203,10 +214,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
         private void Count(ReadResult result)
         {
             _unread = result.Buffer;
-            if (_consumedBytes + _unread.Length > TransportLimits.HandshakeMessageBytes)
-            {
-                connection.Abort($"More than {TransportLimits.HandshakeMessageBytes} bytes before a handshake was complete.");
-            }
+            connection.CheckBytes(_consumedBytes + _unread.Length);
         }
     }
 }

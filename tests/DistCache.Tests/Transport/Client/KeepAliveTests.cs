@@ -5,7 +5,7 @@ namespace DistCache.Tests.Transport;
 
 /// <summary>By the clock of the framework, whose pings go by no other.</summary>
 [Category("Slow")]
-internal sealed class KeepAliveTests
+internal sealed class KeepAliveTests(DataCarrier carrier) : CarrierTest(carrier)
 {
     private static readonly KeepAlive Soon = new(TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1));
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Transport;
 using Microsoft.AspNetCore.Builder;
@@ -10,7 +11,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 namespace DistCache.Tests.Transport;
 
 /// <summary>What a node hears that dials the wrong one.</summary>
-internal sealed class HandshakeTests
+internal sealed class HandshakeTests(DataCarrier carrier) : CarrierTest(carrier)
 {
     [Test]
     public async Task Peer_OfAnotherCluster_IsRefusedWithBothNames()
@@ -191,8 +192,17 @@ internal sealed class HandshakeTests
         listener.Start();
         var address = new PeerAddress("127.0.0.1", ((IPEndPoint)listener.LocalEndpoint).Port);
         var sending = here.Transport.SendAsync(address, TestNode.Read("key"), TestNode.Patience, CancellationToken.None).AsTask();
-        using (var accepted = await listener.AcceptSocketAsync())
+        for (var dial = 0; dial < DialsOfAStranger; dial++)
         {
+            // A reset that overtakes the end of the connect leaves nothing to dial again.
+            var accepting = listener.AcceptSocketAsync();
+            accepting.IgnoreFailure();
+            if (await Task.WhenAny(accepting, sending) != accepting)
+            {
+                break;
+            }
+
+            using var accepted = await accepting;
             for (var read = 0; read < bytesRead; )
             {
                 read += await accepted.ReceiveAsync(new byte[bytesRead - read]);
@@ -213,14 +223,19 @@ internal sealed class HandshakeTests
         listener.Start();
         var address = new PeerAddress("127.0.0.1", ((IPEndPoint)listener.LocalEndpoint).Port);
         var sending = here.Transport.SendAsync(address, TestNode.Read("key"), TestNode.Patience, CancellationToken.None).AsTask();
-        using var accepted = await listener.AcceptTcpClientAsync();
-        var echoing = accepted.GetStream().CopyToAsync(accepted.GetStream());
+        var echoing = Task.WhenAll(Enumerable.Range(0, DialsOfAStranger).Select(_ => EchoAsync()));
 
         var fault = await sending.WaitAsync(TestNode.Patience);
 
         Assert.That(fault, Is.TypeOf<PeerFault>().With.Property("Kind").EqualTo(FaultKind.Refused));
         await Task.WhenAny(echoing, Task.Delay(TestNode.Patience));
         Assert.That(echoing.IsCompleted, Is.True, "the connection is leaked");
+
+        async Task EchoAsync()
+        {
+            using var accepted = await listener.AcceptTcpClientAsync();
+            await accepted.GetStream().CopyToAsync(accepted.GetStream());
+        }
     }
 
     [TestCase(HttpProtocols.Http2, "HTTP status code: 404")]

@@ -1,11 +1,12 @@
 using System.Security.Cryptography.X509Certificates;
 using DistCache.Protocol;
 using DistCache.Tests.Membership;
+using DataCarrier = DistCache.Transport.DataCarrier;
 
 namespace DistCache.Tests.Transport;
 
 /// <summary>Nodes that trust the issuing authority of their certificates and not its root.</summary>
-internal sealed class IssuingAuthorityTests
+internal sealed class IssuingAuthorityTests : CarrierTest
 {
     private readonly TestAuthority _root = new("root");
     private readonly TestAuthority _issuing;
@@ -13,7 +14,8 @@ internal sealed class IssuingAuthorityTests
     private readonly string _folder = Directory.CreateTempSubdirectory("distcache-tls-").FullName;
     private int _files;
 
-    public IssuingAuthorityTests()
+    public IssuingAuthorityTests(DataCarrier carrier)
+        : base(carrier)
     {
         _issuing = new("issuing", _root);
         _sibling = new("sibling", _root);

@@ -2,12 +2,13 @@ using DistCache.Hosting;
 using DistCache.Protocol;
 using Microsoft.Extensions.Options;
 using static DistCache.TestHarness.SecurityChanges;
+using DataCarrier = DistCache.Transport.DataCarrier;
 
 namespace DistCache.Tests.Transport;
 
 /// <summary>Which steps of a change of security work together, and which settings are invalid.</summary>
 [Category("Slow")]
-internal sealed class SecurityStageTests : SecurityTest
+internal sealed class SecurityStageTests(DataCarrier carrier) : SecurityTest(carrier)
 {
     [Test]
     public async Task Steps_ConnectToTheirNeighbours_AndASkippedStepIsRefusedWithTheRemedy([Values] SecurityChange change)

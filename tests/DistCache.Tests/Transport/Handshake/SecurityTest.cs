@@ -4,11 +4,12 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
+using DataCarrier = DistCache.Transport.DataCarrier;
 
 namespace DistCache.Tests.Transport;
 
 /// <summary>A test whose transports get their security from settings in the form of <see cref="SecurityChanges"/>.</summary>
-internal abstract class SecurityTest
+internal abstract class SecurityTest(DataCarrier carrier) : CarrierTest(carrier)
 {
     protected const string Clear = $"Secret={SecurityChanges.Old}";
     protected const string Encrypted = $"{Clear} Cluster:Encryption=Required";

@@ -10,7 +10,7 @@ using DistCache.Transport;
 namespace DistCache.Tests.Transport;
 
 /// <summary>Who gets in over TLS, who does not, and what both sides hear of it.</summary>
-internal sealed class TlsTests
+internal sealed class TlsTests(DataCarrier carrier) : CarrierTest(carrier)
 {
     private readonly TestAuthority _authority = new();
     private readonly TestAuthority _other = new("another authority");
@@ -78,7 +78,7 @@ internal sealed class TlsTests
             Is.True.After(Patience.Milliseconds, 10),
             Lines()
         );
-        Assert.That(metrics.Sum("tls"), Is.EqualTo(1));
+        Assert.That(() => metrics.Sum("tls"), Is.EqualTo(DialsOfAStranger).After(Patience.Milliseconds, 10));
     }
 
     [Test]

@@ -4,6 +4,7 @@ using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Tests.Released;
 using Microsoft.Extensions.Diagnostics.Metrics.Testing;
+using DataCarrier = DistCache.Transport.DataCarrier;
 using TransportLimits = DistCache.Transport.TransportLimits;
 
 namespace DistCache.Tests.Transport;
@@ -12,7 +13,7 @@ namespace DistCache.Tests.Transport;
 /// Whatever a stranger sends: one clear answer where there is a stream to answer on, a count, no leaked connection, and the node goes on.
 /// </summary>
 [NonParallelizable]
-internal sealed class BadInputTests
+internal sealed class BadInputTests(DataCarrier carrier) : CarrierTest(carrier)
 {
     private MetricCollector<long> _refusedChannels = null!;
     private MetricCollector<long> _refusedConnections = null!;

@@ -4,11 +4,12 @@ using DistCache.Hosting;
 using DistCache.Protocol;
 using DistCache.Tests.Released;
 using Microsoft.Extensions.Options;
+using DataCarrier = DistCache.Transport.DataCarrier;
 
 namespace DistCache.Tests.Transport;
 
 [NonParallelizable]
-internal sealed class HealthCheckTests
+internal sealed class HealthCheckTests(DataCarrier carrier) : CarrierTest(carrier)
 {
     private TestNode _node = null!;
 

@@ -5,11 +5,12 @@ using DistCache.Tests.Released;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using DataCarrier = DistCache.Transport.DataCarrier;
 
 namespace DistCache.Tests.Transport;
 
 /// <summary>A peer that greets as it should and then answers what it should not: the channel ends, its callers hear why, the node goes on.</summary>
-internal sealed class HostilePeerTests
+internal sealed class HostilePeerTests(DataCarrier carrier) : CarrierTest(carrier)
 {
     private static IEnumerable<TestCaseData> BadReplies()
     {

@@ -3,6 +3,7 @@ using DistCache.Protocol;
 using DistCache.Tests.Membership;
 using DistCache.Tests.Released;
 using Microsoft.Extensions.Diagnostics.Metrics.Testing;
+using DataCarrier = DistCache.Transport.DataCarrier;
 using TransportLimits = DistCache.Transport.TransportLimits;
 
 namespace DistCache.Tests.Transport;
@@ -13,7 +14,7 @@ namespace DistCache.Tests.Transport;
 /// </summary>
 [NonParallelizable]
 [Category("Slow")]
-internal sealed class StreamFuzzTests
+internal sealed class StreamFuzzTests(DataCarrier carrier) : CarrierTest(carrier)
 {
     private const int Attackers = 4;
     private const int MessagesOfAChannel = 10;

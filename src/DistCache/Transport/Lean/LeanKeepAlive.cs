@@ -1,0 +1,49 @@
+using DistCache.Guarding;
+
+namespace DistCache.Transport;
+
+/// <summary>
+/// Pings a lean connection that has been silent, and gives it up if that brings no answer. It goes by the machine's clock, as the pings of
+/// the libraries do.
+/// </summary>
+internal sealed class LeanKeepAlive : IDisposable
+{
+    private readonly long _delayMilliseconds;
+    private readonly TimeSpan _timeout;
+    private readonly Action _ping;
+    private readonly Action _giveUp;
+    private readonly ITimer _timer;
+    private long _heardAt = Environment.TickCount64;
+    private long _pingedAt = long.MinValue;
+
+    public LeanKeepAlive(TimeSpan delay, TimeSpan timeout, Action ping, Action giveUp)
+    {
+        (_delayMilliseconds, _timeout, _ping, _giveUp) = ((long)delay.TotalMilliseconds, timeout, ping, giveUp);
+        _timer = TimeProvider.System.CreateDetachedTimer(static keepAlive => ((LeanKeepAlive)keepAlive!).Check(), this);
+        _timer.Change(delay, Timeout.InfiniteTimeSpan);
+    }
+
+    /// <summary>Records that bytes have arrived.</summary>
+    public void Heard() => Volatile.Write(ref _heardAt, Environment.TickCount64);
+
+    public void Dispose() => _timer.Dispose();
+
+    private void Check()
+    {
+        var (now, heardAt) = (Environment.TickCount64, Volatile.Read(ref _heardAt));
+        if (heardAt < _pingedAt)
+        {
+            _giveUp();
+        }
+        else if (now - heardAt < _delayMilliseconds)
+        {
+            _timer.Change(TimeSpan.FromMilliseconds(heardAt + _delayMilliseconds - now), Timeout.InfiniteTimeSpan);
+        }
+        else
+        {
+            _pingedAt = now;
+            _ping();
+            _timer.Change(_timeout, Timeout.InfiniteTimeSpan);
+        }
+    }
+}

@@ -1,0 +1,136 @@
+using System.Collections.Concurrent;
+using System.Net.Sockets;
+using System.Runtime.CompilerServices;
+using DistCache.Guarding;
+
+namespace DistCache.Transport;
+
+/// <summary>
+/// A thread that waits for many sockets, and runs their readers itself. With the sockets of .NET, each arrival wakes one thread that only
+/// wakes the thread pool, and these switches cost more than the work for a request.
+/// <para>
+/// All peers wait for this thread, so it must never block, and never run the application's code: see <see cref="LeaveAsync"/>.
+/// </para>
+/// </summary>
+internal sealed class SocketPoller : IDisposable
+{
+    /// <summary>How often the thread checks, while it has work, that the thread pool still runs.</summary>
+    private const int CheckIntervalMilliseconds = 25;
+
+    /// <summary>A thread pool that has not run the check within this time is starved.</summary>
+    private const int StarvedMilliseconds = 50;
+
+    [ThreadStatic]
+    private static bool _isPolling;
+
+    private readonly Epoll _epoll;
+    private readonly ConcurrentDictionary<int, PolledSocket> _sockets = new();
+    private readonly ManualResetEventSlim _hasPoolRun = new(initialState: true, spinCount: 0);
+    private readonly GuardedJob _check;
+    private volatile bool _isDisposed;
+    private long _checkedAt;
+    private int _lastId;
+
+    private SocketPoller(Epoll epoll)
+    {
+        (_epoll, _check) = (epoll, new GuardedJob(_hasPoolRun.Set));
+        Guard.StartThread("DistCache sockets", Run);
+    }
+
+    /// <summary>True on the thread of any poller.</summary>
+    public static bool IsCurrentThread => _isPolling;
+
+    /// <summary>Null if the system has no epoll.</summary>
+    public static SocketPoller? TryStart() => Epoll.TryCreate() is { } epoll ? new(epoll) : null;
+
+    /// <summary>Continues on the thread pool, if this is the thread of a poller.</summary>
+    public static ConfiguredTaskAwaitable LeaveAsync() =>
+        Task.CompletedTask.ConfigureAwait(_isPolling ? ConfigureAwaitOptions.ForceYielding : ConfigureAwaitOptions.None);
+
+    /// <summary>Begins to report the events of a socket, and returns the id for the other methods.</summary>
+    public int Add(Socket socket, PolledSocket receiver)
+    {
+        int id;
+        do
+        {
+            id = Interlocked.Increment(ref _lastId);
+        } while (id == Epoll.InterruptId || !_sockets.TryAdd(id, receiver));
+
+        try
+        {
+            ObjectDisposedException.ThrowIf(_isDisposed, this);
+            _epoll.Add(socket, id);
+            return id;
+        }
+        catch
+        {
+            Forget(id);
+            throw;
+        }
+    }
+
+    /// <inheritdoc cref="Epoll.Rearm"/>
+    public void Rearm(Socket socket, int id) => _epoll.Rearm(socket, id);
+
+    /// <summary>Stops watching a socket that stays open.</summary>
+    public void Remove(Socket socket, int id)
+    {
+        Forget(id);
+        _epoll.Remove(socket);
+    }
+
+    /// <summary>Called for a socket that is closed.</summary>
+    public void Forget(int id) => _sockets.TryRemove(id, out _);
+
+    /// <summary>Ends the thread, and closes the sockets that it still watches.</summary>
+    public void Dispose()
+    {
+        _epoll.Interrupt();
+        _isDisposed = true;
+        _hasPoolRun.Set();
+        foreach (var socket in _sockets.Values)
+        {
+            socket.Dispose();
+        }
+    }
+
+    private void Run()
+    {
+        _isPolling = true;
+        while (!_isDisposed)
+        {
+            var count = _epoll.Wait();
+            KeepPaceWithThreadPool();
+            for (var i = 0; i < count; i++)
+            {
+                var (id, flags) = _epoll.EventAt(i);
+                if (_sockets.TryGetValue(id, out var socket))
+                {
+                    // An edge is reported once, so a failure must not cost the other sockets their events.
+                    Guard.TryRun(static work => work.socket.OnEvent(work.flags), (socket, flags));
+                }
+            }
+        }
+
+        _epoll.Dispose();
+    }
+
+    /// <summary>
+    /// Rests while the thread pool is starved. Such a node renews no lease, and cannot finish a request that needs another node. If it
+    /// still answered the other requests, its peers would not notice the stall, and each of their writes would wait for it.
+    /// </summary>
+    private void KeepPaceWithThreadPool()
+    {
+        var elapsed = Environment.TickCount64 - _checkedAt;
+        if (_hasPoolRun.IsSet && elapsed >= CheckIntervalMilliseconds)
+        {
+            _checkedAt += elapsed;
+            _hasPoolRun.Reset();
+            _check.Queue();
+        }
+        else if (elapsed >= StarvedMilliseconds && !_isDisposed)
+        {
+            _hasPoolRun.Wait();
+        }
+    }
+}
