@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Net.Sockets;
+using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
 using Microsoft.Extensions.DependencyInjection;
@@ -25,8 +26,8 @@ internal sealed partial class RedisSide : IDisposable
     /// <summary>As clients are told it.</summary>
     public string Address => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{_port}");
 
-    public static RedisSide Start() =>
-        TryStart()
+    public static RedisSide Start(params string[] options) =>
+        TryStart(options)
         ?? throw new InvalidOperationException(
             "There is no redis-server on this machine: install it, with Debian by \"apt-get install redis-server\"."
         );
@@ -63,10 +64,16 @@ internal sealed partial class RedisSide : IDisposable
     public ServiceProvider CreateClient() => CreateClient(Address);
 
     /// <inheritdoc cref="CreateClient()"/>
-    public static ServiceProvider CreateClient(string address)
+    /// <param name="address">The address of the server, or of one server of a Redis Cluster.</param>
+    /// <param name="certificateHash">For TLS: the SHA-256 hash of the only certificate that the client accepts.</param>
+    public static ServiceProvider CreateClient(string address, string? certificateHash = null)
     {
         ThreadPool.SetMinThreads(Environment.ProcessorCount + 1, 1);
-        return new ServiceCollection().AddStackExchangeRedisCache(options => options.Configuration = address).BuildServiceProvider();
+        var client = ConfigurationOptions.Parse(address);
+        client.Ssl = certificateHash is not null;
+        client.CertificateValidation += (_, certificate, _, _) =>
+            certificate is not null && certificate.GetCertHashString(HashAlgorithmName.SHA256) == certificateHash;
+        return new ServiceCollection().AddStackExchangeRedisCache(options => options.ConfigurationOptions = client).BuildServiceProvider();
     }
 
     /// <summary>A connection of StackExchange.Redis. The pool gets one more thread, as in <see cref="CreateClient()"/>.</summary>

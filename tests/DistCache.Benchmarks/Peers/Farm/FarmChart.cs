@@ -17,7 +17,7 @@ internal static class FarmChart
     /// <summary>The loads by their names in the table. The colours can be told apart with any colour vision.</summary>
     private static readonly (string Name, string Title, string Colour)[] Loads =
     [
-        ("even, `Strict`", "9 reads to 1 write, with Strict (TLS)", "#0072B2"),
+        ("even, `Strict`", "9 reads to 1 write, TLS on both sides", "#0072B2"),
         ("even", "9 reads to 1 write, clear text", "#56B4E9"),
         ("sessions", "sessions, clear text", "#E69F00"),
     ];
@@ -49,7 +49,7 @@ internal static class FarmChart
         new()
         {
             Title = "Operations a second, as a multiple of Redis",
-            Subtitle = $"peer farm: {Callers} callers on each node, 1 KiB values, all processes on one machine, Redis in clear text",
+            Subtitle = $"peer farm: {Callers} callers on each node, 1 KiB values, all processes on one machine",
             SubtitleFontSize = 12,
             Culture = CultureInfo.InvariantCulture,
             DefaultFont = "Arial, Helvetica, sans-serif",

@@ -1,12 +1,13 @@
 using System.Diagnostics;
 using System.Text.Json;
 using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Benchmarks.Peers.Farm;
 
-/// <summary>One process of a farm, with a node in its default settings or with Strict, and Microsoft's Redis cache.</summary>
+/// <summary>One process of a farm, with a node and Microsoft's Redis cache.</summary>
 internal static class FarmInstance
 {
     /// <summary>Follows orders until the standard input ends. It blocks the main thread, and so leaves the thread pool to the callers.</summary>
@@ -14,8 +15,9 @@ internal static class FarmInstance
     {
         var seeds = arguments.Text("seeds", "").Split(',');
         using var meter = new UsageMeter();
-        using var redis = RedisSide.CreateClient(arguments.Text("redis", ""));
-        using var host = Build(arguments.Text("listen", ""), arguments.Text("advertise", ""), seeds, arguments.Text("secret", ""));
+        var certificateHash = arguments.Has("redis-certificate") ? arguments.Text("redis-certificate", "") : null;
+        using var redis = RedisSide.CreateClient(arguments.Text("redis", ""), certificateHash);
+        using var host = Build(arguments, seeds);
         host.Start();
         while (Console.ReadLine() is { } line)
         {
@@ -27,6 +29,7 @@ internal static class FarmInstance
                 Step.Settle => SettleAsync(host.Services.GetRequiredService<DistCacheCluster>(), seeds.Length).GetAwaiter().GetResult(),
                 Step.Fill => workload.FillAsync().GetAwaiter().GetResult(),
                 Step.Call => workload.RunAsync(order.Callers, order.Time).GetAwaiter().GetResult(),
+                Step.CallByClock => ClockCalls.Run(workload, order.Rate, order.Time),
                 Step.Pace => PacedCalls.Run(workload, order.Time),
                 Step.Starve => Starve(order.Time),
                 Step.ReadUsage => meter.Read(),
@@ -36,8 +39,9 @@ internal static class FarmInstance
         }
     }
 
-    private static IHost Build(string listen, string advertise, string[] seeds, string secret)
+    private static IHost Build(Arguments arguments, string[] seeds)
     {
+        var (listen, advertise, secret) = (arguments.Text("listen", ""), arguments.Text("advertise", ""), arguments.Text("secret", ""));
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddDistCache(options =>
         {
@@ -46,6 +50,11 @@ internal static class FarmInstance
             (options.Strict, options.Secret) = secret.Length > 0 ? (true, secret) : (false, null);
             Array.ForEach(seeds, options.Cluster.Seeds.Add);
         });
+        if (arguments.Text("set", "") is { Length: > 0 } settings)
+        {
+            builder.Services.AddDistCache(new ConfigurationBuilder().AddCommandLine(settings.Split(',')).Build());
+        }
+
         return builder.Build();
     }
 

@@ -1,46 +1,76 @@
 namespace DistCache.Benchmarks.Peers.Farm;
 
+/// <summary>The calls of each instance: either callers that wait for their answers, or a rate of calls a second by the clock.</summary>
+internal readonly record struct FarmCase(Load Load, int Callers = 0, int Rate = 0);
+
 /// <summary>What <c>peer farm</c> measures on one farm.</summary>
-/// <param name="Nodes">The number of instances.</param>
-/// <param name="Delay">The delay between two hosts, in each direction.</param>
-/// <param name="WarmUp">The length of each side's warm-up.</param>
-/// <param name="Cases">The loads, and the number of callers on each instance.</param>
-internal sealed record FarmPlan(int Nodes, TimeSpan Delay, TimeSpan WarmUp, (Load Load, int Callers)[] Cases)
+/// <param name="Setup">The processes.</param>
+/// <param name="WarmUp">The longest warm-up of each side for one load.</param>
+/// <param name="Cases">What is measured.</param>
+internal sealed record FarmPlan(FarmSetup Setup, TimeSpan WarmUp, FarmCase[] Cases)
 {
     public const int UsualCallers = 16;
 
-    /// <summary>The nodes have <c>Strict</c> and a secret, so their traffic is encrypted.</summary>
-    public bool IsStrict { get; init; }
+    /// <summary>Calls a second on each instance. Ten instances on two cores are far from saturated by this rate.</summary>
+    private const int UsualRate = 750;
 
     /// <summary>Without <c>nodes</c> and <c>delay</c>, a last farm of three runs the first load with a delay of 1 ms.</summary>
     public static List<FarmPlan> Read(Arguments arguments)
     {
         var loads = arguments.Choices<Load>("load");
         var delay = arguments.Number("delay", 0, minimum: 0, maximum: 20);
-        List<FarmPlan> plans =
-        [
-            .. arguments.Numbers("nodes", [2, 3, 5, 10], minimum: 2, maximum: 32).Select(nodes => Plan(nodes, delay, loads)),
-        ];
-        if (!arguments.Has("nodes") && !arguments.Has("delay"))
+        var shapes = arguments.Has("redis") ? arguments.Choices<RedisShape>("redis") : [RedisShape.Single];
+        if (delay > 0 && shapes.Contains(RedisShape.Cluster))
         {
-            plans.Add(Plan(nodes: 3, delayMilliseconds: 1, loads[..1]));
+            throw new UsageException("The clients of a Redis Cluster would bypass the delay. Pass delay=0 or redis=single.");
+        }
+
+        var nodeCounts = arguments.Numbers("nodes", [2, 3, 5, 10], minimum: 2, maximum: 32);
+        List<FarmPlan> plans = [.. shapes.SelectMany(shape => nodeCounts.Select(nodes => Plan(nodes, delay, shape, loads)))];
+        if (!arguments.Has("nodes") && !arguments.Has("delay") && shapes.Contains(RedisShape.Single))
+        {
+            plans.Add(Plan(nodes: 3, delayMilliseconds: 1, RedisShape.Single, loads[..1]));
         }
 
         return plans;
 
-        FarmPlan Plan(int nodes, int delayMilliseconds, Load[] chosen) =>
-            new(nodes, TimeSpan.FromMilliseconds(delayMilliseconds), ReadWarmUp(arguments, nodes), [.. chosen.SelectMany(CasesOf)])
-            {
-                IsStrict = arguments.Number("strict", 0, minimum: 0, maximum: 1) == 1,
-            };
-
-        IEnumerable<(Load, int)> CasesOf(Load load) =>
-            arguments
-                .Numbers("callers", load == Load.Uniform ? [1, UsualCallers, 64] : [UsualCallers], minimum: 1, maximum: 1_024)
-                .Select(callers => (load, callers));
+        FarmPlan Plan(int nodes, int delayMilliseconds, RedisShape shape, Load[] chosen) =>
+            new(
+                new(nodes, TimeSpan.FromMilliseconds(delayMilliseconds))
+                {
+                    IsStrict = arguments.Number("strict", 0, minimum: 0, maximum: 1) == 1,
+                    Redis = shape,
+                    UsesTieredPgo = arguments.Number("pgo", 0, minimum: 0, maximum: 1) == 1,
+                    Settings = ReadSettings(arguments),
+                },
+                ReadWarmUp(arguments),
+                [.. chosen.SelectMany(load => ReadCases(arguments, load))]
+            );
     }
 
-    /// <summary>Each process runs its own JIT, so the default gives each process 3 s of one core.</summary>
-    public static TimeSpan ReadWarmUp(Arguments arguments, int nodes) =>
-        TimeSpan.FromSeconds(arguments.Number("warmup", Math.Max(6, 3 * nodes / Environment.ProcessorCount), minimum: 0, maximum: 600));
+    public static TimeSpan ReadWarmUp(Arguments arguments) =>
+        TimeSpan.FromSeconds(arguments.Number("warmup", 90, minimum: 0, maximum: 600));
+
+    /// <summary>If only one of <c>callers</c> and <c>rate</c> is given, the cases of the other are left out.</summary>
+    private static IEnumerable<FarmCase> ReadCases(Arguments arguments, Load load)
+    {
+        (int[] Callers, int[] Rates) usual = load switch
+        {
+            _ when arguments.Has("callers") || arguments.Has("rate") => ([], []),
+            Load.Uniform => ([1, UsualCallers, 64], [UsualRate]),
+            Load.Typical => ([1, UsualCallers], [UsualRate]),
+            _ => ([UsualCallers], []),
+        };
+        var callers = arguments.Numbers("callers", usual.Callers, minimum: 1, maximum: 1_024);
+        var rates = arguments.Numbers("rate", usual.Rates, minimum: 10, maximum: 10_000);
+        return [.. callers.Select(count => new FarmCase(load, count)), .. rates.Select(rate => new FarmCase(load, Rate: rate))];
+    }
+
+    private static string ReadSettings(Arguments arguments)
+    {
+        var settings = arguments.Text("set", "");
+        return arguments.Has("set") && settings.Split(',').Any(static setting => setting.IndexOf('=', StringComparison.Ordinal) < 1)
+            ? throw new UsageException($"set is \"{settings}\"; expected settings such as Near:Enabled=false, with commas between them.")
+            : settings;
+    }
 }

@@ -2,37 +2,43 @@ using System.Text.Json;
 
 namespace DistCache.Benchmarks.Peers.Farm;
 
-/// <summary>The processes of <see cref="FarmInstance"/> and their redis-server. With a delay, all their traffic passes a relay.</summary>
-internal sealed class FarmProcesses(TimeSpan delay) : IAsyncDisposable
+/// <summary>The processes of <see cref="FarmInstance"/> and their Redis servers. With a delay, all their traffic passes a relay.</summary>
+internal sealed class FarmProcesses(FarmSetup setup) : IAsyncDisposable
 {
-    /// <summary>The JIT compiles a hot method up to three times, and needs new calls before each time.</summary>
-    private const int WarmUpPasses = 3;
+    /// <summary>The JIT never quite stops, because it optimizes rarely called methods late. An instance at rest compiles fewer in a pass.</summary>
+    private const int RestingMethods = 25;
+
+    /// <summary>The JIT compiles a method again only after new calls, so one quiet pass may be a pause between two tiers.</summary>
+    private const int RestingPasses = 2;
+
+    private static readonly TimeSpan WarmUpPass = TimeSpan.FromSeconds(1);
 
     /// <summary>How much longer than ordered an instance may take.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
 
     private readonly List<ChildProcess> _instances = [];
-    private readonly RedisSide _redis = RedisSide.Start();
-    private readonly DelayRelay? _relay = delay > TimeSpan.Zero ? new(delay) : null;
+    private readonly FarmRedis _redis = new();
+    private readonly DelayRelay? _relay = setup.Delay > TimeSpan.Zero ? new(setup.Delay) : null;
 
     public ChildProcess this[int index] => _instances[index];
 
-    public async Task StartAsync(int nodes, bool isStrict = false)
+    public async Task StartAsync()
     {
-        var (ports, redisPort) = (FreePorts.Take(nodes), RouteTo(_redis.Port));
-        var roundTrip = RedisSide.PlainClientP50(redisPort, requests: 200) / 1_000;
-        Console.WriteLine($"{nodes} instances, delay {delay.TotalMilliseconds} ms each way, measured round trip {roundTrip:F2} ms");
+        await _redis.StartAsync(setup.Redis, setup.Nodes, setup.IsStrict);
+        PrintSetup();
+        var ports = FreePorts.Take(setup.Nodes);
         var seeds = Array.ConvertAll(ports, port => $"127.0.0.1:{RouteTo(port)}");
-        string[] common = ["peer", "farm-instance", $"seeds={string.Join(',', seeds)}", $"redis=127.0.0.1:{redisPort}"];
-        if (isStrict)
+        List<string> common = ["peer", "farm-instance", $"seeds={string.Join(',', seeds)}", $"set={setup.Settings}"];
+        common.Add($"redis=127.0.0.1:{RouteTo(_redis.ClientPort)}");
+        if (setup.IsStrict)
         {
-            Console.WriteLine("  DistCache has Strict and uses TLS. Redis uses clear text.");
-            common = [.. common, $"secret={DistCacheSecrets.Create()}"];
+            common.AddRange($"secret={DistCacheSecrets.Create()}", $"redis-certificate={_redis.CertificateHash}");
         }
 
-        for (var i = 0; i < nodes; i++)
+        Dictionary<string, string?> environment = new() { ["DOTNET_TieredPGO"] = setup.UsesTieredPgo ? "1" : "0" };
+        for (var i = 0; i < setup.Nodes; i++)
         {
-            _instances.Add(ThisProgram.Start([.. common, $"listen=127.0.0.1:{ports[i]}", $"advertise={seeds[i]}"]));
+            _instances.Add(ThisProgram.Start([.. common, $"listen=127.0.0.1:{ports[i]}", $"advertise={seeds[i]}"], environment));
         }
 
         await SettleAsync();
@@ -40,47 +46,42 @@ internal sealed class FarmProcesses(TimeSpan delay) : IAsyncDisposable
 
     public Task SettleAsync() => AskAllAsync<bool>(new(Step.Settle));
 
-    /// <summary>Writes all entries and runs the load on each side. Prints the faults of both, and returns those of DistCache.</summary>
-    public async Task<Faults> WarmUpAsync(Load load, TimeSpan time)
+    /// <summary>
+    /// Writes all entries, and runs the load on each side until the JIT is at rest, or for <paramref name="longest"/> on each side.
+    /// Prints the faults of both sides, and returns those of DistCache.
+    /// </summary>
+    public async Task<Faults> WarmUpAsync(Load load, TimeSpan longest)
     {
         var ours = await AskAsync<Faults>(0, new(Step.Fill, Side.DistCache, load));
         var theirs = await AskAsync<Faults>(0, new(Step.Fill, Side.Redis, load));
-        for (var pass = 0; pass < WarmUpPasses && time > TimeSpan.Zero; pass++)
+        var (time, resting, methods) = (TimeSpan.Zero, 0, 0L);
+        for (; time < longest && resting < RestingPasses; time += WarmUpPass)
         {
-            ours += (await CallAsync(Side.DistCache, load, FarmPlan.UsualCallers, time / WarmUpPasses)).Faults;
-            theirs += (await CallAsync(Side.Redis, load, FarmPlan.UsualCallers, time / WarmUpPasses)).Faults;
+            var start = await ReadInstancesAsync();
+            ours += (await CallAsync(Side.DistCache, new(load, FarmPlan.UsualCallers), WarmUpPass)).Faults;
+            theirs += (await CallAsync(Side.Redis, new(load, FarmPlan.UsualCallers), WarmUpPass)).Faults;
             await WaitForJitAsync();
+            methods = (await ReadInstancesAsync() - start).CompiledMethods / setup.Nodes;
+            resting = methods < RestingMethods ? resting + 1 : 0;
         }
 
-        Console.WriteLine($"  {load}, fill and warm-up of {time.TotalSeconds:0.#} s: DistCache {ours}; Redis {theirs}");
+        Console.WriteLine(
+            $"  {load}, fill and warm-up of {time.TotalSeconds:0} s on each side, JIT {(resting == RestingPasses ? "at" : "not at")} rest "
+                + $"({methods} methods on each instance in the last pass): DistCache {ours}; Redis {theirs}"
+        );
         return ours;
     }
 
-    /// <summary>All instances call at once. The p99 is that of the slowest instance.</summary>
-    public async Task<LoadResult> CallAsync(Side side, Load load, int callers, TimeSpan time)
-    {
-        var all = await AskAllAsync<LoadResult>(new(Step.Call, side, load, callers, time));
-        return new(
-            all.Sum(static one => one.Operations),
-            all.Sum(static one => one.PerSecond),
-            all.Max(static one => one.P99Microseconds),
-            Faults.Sum(all.Select(static one => one.Faults))
-        );
-    }
+    /// <summary>All instances call at once.</summary>
+    public Task<LoadResult> CallAsync(Side side, FarmCase calls, TimeSpan time) =>
+        calls.Rate > 0
+            ? CallByClockAsync(new(Step.CallByClock, side, calls.Load, Time: time, Rate: calls.Rate))
+            : CallInLoopsAsync(new(Step.Call, side, calls.Load, calls.Callers, time));
 
     public async Task<Usage> ReadInstancesAsync() =>
         (await AskAllAsync<Usage>(new(Step.ReadUsage))).Aggregate(static (sum, one) => sum + one);
 
-    /// <summary>Each command has a reply. The batches are the server's reads and writes on its sockets.</summary>
-    public async Task<Usage> ReadRedisAsync()
-    {
-        var info = await _redis.ReadInfoAsync();
-        return new(
-            info["used_cpu_sys"] + info["used_cpu_user"],
-            2 * info["total_commands_processed"],
-            info["total_reads_processed"] + info["total_writes_processed"]
-        );
-    }
+    public Task<Usage> ReadRedisAsync() => _redis.ReadUsageAsync();
 
     public async Task<T> AskAsync<T>(int index, Order order)
     {
@@ -94,6 +95,47 @@ internal sealed class FarmProcesses(TimeSpan delay) : IAsyncDisposable
         _redis.Dispose();
         _relay?.Dispose();
         await Task.WhenAll(_instances.Select(static instance => instance.DisposeAsync().AsTask()));
+    }
+
+    private void PrintSetup()
+    {
+        Console.WriteLine(
+            $"{setup.Nodes} instances, {(setup.Redis == RedisShape.Cluster ? "a Redis Cluster" : "one Redis")}, "
+                + $"both sides {(setup.IsStrict ? "with TLS" : "in clear text")}, TieredPGO {(setup.UsesTieredPgo ? "on" : "off")}"
+        );
+        if (setup.Redis == RedisShape.Single)
+        {
+            var roundTrip = RedisSide.PlainClientP50(RouteTo(_redis.ClearTextPort), requests: 200) / 1_000;
+            Console.WriteLine($"  Delay {setup.Delay.TotalMilliseconds} ms each way, measured round trip {roundTrip:F2} ms");
+        }
+    }
+
+    /// <summary>The p99 is that of the slowest instance.</summary>
+    private async Task<LoadResult> CallInLoopsAsync(Order order)
+    {
+        var all = await AskAllAsync<LoadResult>(order);
+        var operations = all.Sum(static one => one.Operations);
+        return new(
+            operations,
+            all.Sum(static one => one.PerSecond),
+            all.Max(static one => one.P99Microseconds),
+            Faults.Sum(all.Select(static one => one.Faults)),
+            all.Sum(static one => one.MeanMicroseconds * one.Operations) / operations
+        );
+    }
+
+    /// <summary>The mean and the p99 are those of all calls of all instances.</summary>
+    private async Task<LoadResult> CallByClockAsync(Order order)
+    {
+        var all = await AskAllAsync<ClockResult>(order);
+        float[] times = [.. all.SelectMany(static one => one.Microseconds).Order()];
+        return new(
+            times.Length,
+            all.Sum(static one => (one.Microseconds.Length - one.Faults.Count) / one.Seconds),
+            times[(int)((times.Length - 1) * 0.99)],
+            Faults.Sum(all.Select(static one => one.Faults)),
+            times.Average()
+        );
     }
 
     /// <summary>On busy cores the JIT's background threads fall behind. This leaves the cores to them, for at most about 30 s.</summary>

@@ -23,15 +23,15 @@ internal static class NeighbourNumbers
     public static async Task RunAsync(Arguments arguments)
     {
         arguments.AllowOnly("trouble", "seconds", "warmup");
-        var (troubles, warmUp) = (arguments.Choices<Trouble>("trouble"), FarmPlan.ReadWarmUp(arguments, Nodes));
+        var (troubles, warmUp) = (arguments.Choices<Trouble>("trouble"), FarmPlan.ReadWarmUp(arguments));
         var time = TimeSpan.FromSeconds(arguments.Number("seconds", 12, minimum: 2, maximum: 600));
         if (OperatingSystem.IsWindows() && troubles.Contains(Trouble.Paused))
         {
             throw new UsageException("Pausing a process needs Linux or macOS. Pass trouble=none,starved.");
         }
 
-        await using var farm = new FarmProcesses(TimeSpan.Zero);
-        await farm.StartAsync(Nodes);
+        await using var farm = new FarmProcesses(new(Nodes));
+        await farm.StartAsync();
         await farm.WarmUpAsync(Load.Uniform, warmUp);
         foreach (var trouble in troubles)
         {

@@ -11,13 +11,14 @@ internal enum Step
     Settle,
     Fill,
     Call,
+    CallByClock,
     Pace,
     Starve,
     ReadUsage,
 }
 
 /// <summary>What an instance is told to do. An order and its reply are one line of JSON each.</summary>
-internal sealed record Order(Step Step, Side Side = default, Load Load = default, int Callers = 0, TimeSpan Time = default);
+internal sealed record Order(Step Step, Side Side = default, Load Load = default, int Callers = 0, TimeSpan Time = default, int Rate = 0);
 
 /// <summary>The operations that threw, those that missed, and the first exception.</summary>
 internal readonly record struct Faults(long Failed, long Missed, string? FirstError)
@@ -33,7 +34,10 @@ internal readonly record struct Faults(long Failed, long Missed, string? FirstEr
 }
 
 /// <summary>One round of calls. The rate counts only the operations that succeeded.</summary>
-internal sealed record LoadResult(long Operations, double PerSecond, double P99Microseconds, Faults Faults);
+internal sealed record LoadResult(long Operations, double PerSecond, double P99Microseconds, Faults Faults, double MeanMicroseconds);
+
+/// <summary>One round of calls by the clock on one instance, with the latency of each call.</summary>
+internal sealed record ClockResult(float[] Microseconds, double Seconds, Faults Faults);
 
 /// <summary>The totals of one or more processes. A request and its reply are two messages.</summary>
 internal readonly record struct Usage(double CpuSeconds, double Messages, double Batches, long CompiledMethods = 0)

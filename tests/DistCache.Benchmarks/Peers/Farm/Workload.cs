@@ -15,6 +15,9 @@ internal enum Load
 
     /// <summary>One operation is a read, a refresh, and in three of ten a write. Keys are drawn evenly and have a sliding expiration.</summary>
     Sessions,
+
+    /// <summary>A typical cache: one write in a hundred operations, of keys that are drawn by Zipf(0.99).</summary>
+    Typical,
 }
 
 /// <summary>The calls of one instance in one round, on 50,000 entries of 1 KiB. Both sides run this code.</summary>
@@ -27,6 +30,12 @@ internal sealed class Workload(IDistributedCache cache, Load load)
     private readonly DistributedCacheEntryOptions _options = new()
     {
         SlidingExpiration = load == Load.Sessions ? TimeSpan.FromMinutes(20) : null,
+    };
+    private readonly int _writesInHundred = load switch
+    {
+        Load.Sessions => 30,
+        Load.Typical => 1,
+        _ => 10,
     };
     private long _failed;
     private long _missed;
@@ -44,17 +53,18 @@ internal sealed class Workload(IDistributedCache cache, Load load)
 
     public async Task<LoadResult> RunAsync(int callers, TimeSpan time)
     {
-        var result = await Callers.RunAsync(callers, time, (_, _) =>
-            OperateAsync(Random.Shared.Next(10) < (load == Load.Sessions ? 3 : 1))
-        );
+        var result = await Callers.RunAsync(callers, time, (_, _) => OperateAsync());
         var goodShare = 1 - ((double)Faults.Count / Math.Max(1, result.Count));
-        return new(result.Count, result.PerSecond * goodShare, result.P99, Faults);
+        return new(result.Count, result.PerSecond * goodShare, result.P99, Faults, callers * 1e6 / result.PerSecond);
     }
+
+    /// <summary>One operation on a drawn key, which writes as often as the load says.</summary>
+    public ValueTask<bool> OperateAsync() => OperateAsync(Random.Shared.Next(100) < _writesInHundred);
 
     /// <summary>One operation on a drawn key. Always returns true, because a fault is counted and must not end the round.</summary>
     public ValueTask<bool> OperateAsync(bool writes)
     {
-        var key = Keys[load == Load.Zipf ? DrawZipf(Random.Shared) : Random.Shared.Next(Keys.Length)];
+        var key = Keys[load is Load.Zipf or Load.Typical ? DrawZipf(Random.Shared) : Random.Shared.Next(Keys.Length)];
         return OperateAsync(key, reads: !writes || load == Load.Sessions, writes);
     }
 
