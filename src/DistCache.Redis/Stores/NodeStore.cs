@@ -8,6 +8,7 @@ using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Redis.Protocol;
 using DistCache.Redis.Values;
+using DistCache.Replication;
 
 namespace DistCache.Redis;
 
@@ -223,6 +224,7 @@ internal sealed class NodeStore(
         {
             EndsAt = lifetime?.EndsAt ?? 0,
             Patch = packed?.PatchSince(expected),
+            ReservesRetry = RetryReservation.Current is not null,
         };
         var reply = await ChangeAsync(request).ConfigureAwait(false);
         var isWritten = reply.Outcome == ChangeOutcome.Changed;

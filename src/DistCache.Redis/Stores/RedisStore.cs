@@ -4,6 +4,7 @@ using DistCache.Protocol;
 using DistCache.Redis.Commands;
 using DistCache.Redis.Protocol;
 using DistCache.Redis.Values;
+using DistCache.Replication;
 
 namespace DistCache.Redis;
 
@@ -36,6 +37,12 @@ internal abstract class RedisStore(TimeProvider time)
 {
     /// <summary>The limit of compare-and-set attempts, which can lose against callers on other nodes.</summary>
     private const int MaximumAttempts = 1_000;
+
+    /// <summary>
+    /// Only later attempts reserve their retry. A retry may write nothing, as a pop from a list that has become empty does, and other
+    /// nodes then wait until its turn has lapsed.
+    /// </summary>
+    private const int AttemptsWithoutTurn = 3;
 
     /// <summary>
     /// Callers in this process that update the same key take turns, because only one concurrent compare-and-set could succeed.
@@ -103,6 +110,7 @@ internal abstract class RedisStore(TimeProvider time)
                 }
 
                 var value = update.Value is { IsEmpty: false } kept ? kept : null;
+                using var reservation = attempt > AttemptsWithoutTurn ? RetryReservation.Begin() : null;
                 if (
                     (value is null && !held.Exists)
                     || await TryWriteAsync(

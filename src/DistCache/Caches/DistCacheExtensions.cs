@@ -1,9 +1,9 @@
-using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using DistCache.Caches;
 using DistCache.Engine;
+using DistCache.Replication;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache;
@@ -21,6 +21,9 @@ public static class DistCacheExtensions
     private const int MaximumAttempts = 1_000;
 
     private static readonly TimeSpan LongestBackOff = TimeSpan.FromMilliseconds(20);
+
+    // A slower function would hardly finish within its turn, so other nodes would wait for it in vain.
+    private static readonly TimeSpan LongestFunctionInTurn = TimeSpan.FromMilliseconds(50);
 
     /// <summary>
     /// Reads an entry as an object. The result is null only if there is no entry, so a stored 0, false or null differs from a miss.
@@ -201,12 +204,14 @@ public static class DistCacheExtensions
         CancellationToken cancellationToken
     )
     {
-#pragma warning disable RS0030 // This extends any IDistCache, which offers no clock or Random. The simulation does not call it.
+#pragma warning disable RS0030 // This extends any IDistCache, which offers no clock or Random. A simulated update never backs off.
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
             var item = await cache.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false);
-            var readAt = Stopwatch.GetTimestamp();
+            var time = RunningUpdate.Current?.Time ?? TimeProvider.System;
+            var readAt = time.GetTimestamp();
             var updated = update(item is null ? default : read(item.Value));
+            using var reservation = time.GetElapsedTime(readAt) < LongestFunctionInTurn ? RetryReservation.Begin() : null;
             var isStored = updated is null
                 ? item is null || await cache.TryRemoveAsync(key, item.Version, cancellationToken).ConfigureAwait(false)
                 : await cache
@@ -218,8 +223,13 @@ public static class DistCacheExtensions
                 return updated;
             }
 
-            // Back off for a random multiple of the time that the lost race took, so that many nodes do not keep colliding.
-            var longest = Math.Min(attempt, 16) * Stopwatch.GetElapsedTime(readAt);
+            if (reservation is { IsQueued: true })
+            {
+                continue;
+            }
+
+            // Without turns, back off for a random multiple of the time that the lost race took, so that nodes do not keep colliding.
+            var longest = Math.Min(attempt, 16) * time.GetElapsedTime(readAt);
             var backOff = Random.Shared.NextDouble() * (longest < LongestBackOff ? longest : LongestBackOff);
             await Task.Delay(backOff, cancellationToken).ConfigureAwait(false);
         }

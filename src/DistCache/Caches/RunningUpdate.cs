@@ -22,6 +22,9 @@ internal sealed class RunningUpdate : IDisposable
     /// <summary>The update has failed because the cluster did not answer.</summary>
     public bool IsClusterDown { get; set; }
 
+    /// <summary>The clock of the node that the update has reached; null if the cache is not a node's.</summary>
+    public TimeProvider? Time { get; private set; }
+
     /// <summary>Call it from the asynchronous method that makes the update.</summary>
     public static RunningUpdate Begin() => Flowing.Value = new RunningUpdate();
 
@@ -30,6 +33,7 @@ internal sealed class RunningUpdate : IDisposable
     /// </summary>
     public async ValueTask WaitForTurnAsync(UpdateTurns turns, byte[] key, TimeProvider time, CancellationToken cancellationToken)
     {
+        Time = time;
         UpdateTurns.Turn turn;
         lock (_lock)
         {

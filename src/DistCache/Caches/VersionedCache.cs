@@ -379,7 +379,14 @@ internal sealed class VersionedCache(
     )
     {
         using var operation = _observer.Observe(name, request.Key.Span);
+        var reservation = RetryReservation.Current;
+        if (reservation is not null && request is CompareAndSetRequest { Condition: not ChangeCondition.Always } set)
+        {
+            request = set with { ReservesRetry = true };
+        }
+
         var reply = await _entries.ChangeAsync(request, ChangeMode.Default, cancellationToken).ConfigureAwait(false);
+        reservation?.IsQueued = reply.IsQueued;
         if (reply.Outcome is not (ChangeOutcome.Changed or ChangeOutcome.NotExpected))
         {
             throw FailureOf(name.Replace('_', ' '), reply, valueLength);

@@ -54,6 +54,9 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// <summary>How long the changes of a key wait for the retry of a commit. They keep nearly all of their own time.</summary>
     public TimeSpan CommitRetry => Operation / 20;
 
+    /// <summary>How long a node has the turn of a key for its retry, which takes two round trips and the update's function.</summary>
+    public TimeSpan UpdateRetry => Operation / 10;
+
     /// <summary>
     /// How long an owner waits for its disk tier. It answers within <see cref="PrimaryReply"/>, so that it does not look silent.
     /// </summary>

@@ -67,7 +67,6 @@ internal sealed class SessionOutageScenarios
     [Test]
     public void ParallelSaves_WhileThePrimaryIsSilent_AreAllMerged([Values] bool oneClears)
     {
-        // Only two requests: after a second lost race, an update backs off in real time.
         Form(servers: 4, isClient: false, isDecorated: false);
         var sessions = _cluster.Nodes.Except(_owners).Select(node => Open(node, Key, isNew: false)).ToArray();
         Action change = oneClears ? sessions[0].Clear : () => sessions[0].SetString("a", "1");

@@ -108,6 +108,30 @@ internal sealed class UpdateTurnTests
         Assert.That(sent, Is.AtMost(200), "each update has lost at most one race");
     }
 
+    [TestCase(0, true)]
+    [TestCase(60, false)]
+    public async Task Update_ReservesItsRetry_OnlyIfItsFunctionIsQuick(int milliseconds, bool reserves, CancellationToken token)
+    {
+        using var cluster = new InMemoryCluster("a", "b");
+        var key = System.Text.Encoding.UTF8.GetString(InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[1]));
+        CompareAndSetRequest? sent = null;
+        cluster.Hold = (_, _, request) =>
+        {
+            sent = request as CompareAndSetRequest ?? sent;
+            return null;
+        };
+
+        await new InMemoryApplication(cluster.Nodes[0]).Items.UpdateAsync<int>(key, AddOne, cancellationToken: token);
+
+        Assert.That(sent?.ReservesRetry, Is.EqualTo(reserves));
+
+        int AddOne(int sum)
+        {
+            cluster.Time.Advance(TimeSpan.FromMilliseconds(milliseconds));
+            return sum + 1;
+        }
+    }
+
     [Test]
     public async Task Update_InsideTheFunctionOfAnother_DoesNotWaitForIt(CancellationToken token)
     {

@@ -134,7 +134,8 @@ internal sealed class DataPath
             new CommitTurns(commitRound, time, replication.Timeouts).RunAsync,
             changeQueues,
             routing,
-            RunningWrites
+            RunningWrites,
+            new RetryTurns(time, replication.Timeouts)
         );
         Changes = new ChangeCoordinator(
             routing,

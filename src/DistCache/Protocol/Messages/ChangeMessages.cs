@@ -95,6 +95,9 @@ internal sealed record CompareAndSetRequest(
     /// </summary>
     public bool LeavesTombstone { get; init; }
 
+    /// <summary>If the condition fails, the caller reads the entry and tries again at once, and wants the key's turn for that.</summary>
+    public bool ReservesRetry { get; init; }
+
     /// <summary>The same value as a patch of the expected version, to send instead of the value. Not a field of this message.</summary>
     public ValuePatch? Patch { get; init; }
 
@@ -189,7 +192,10 @@ internal sealed record ChangeReply(ChangeOutcome Outcome, ulong SlotMapHash, Ent
     /// <summary>The request was refused because the entry may exist only in saved files that are not loaded yet.</summary>
     public bool WaitsForFiles { get; init; }
 
-    /// <summary>The leader keeps a queue for this lock, and will wake the first waiter on the caller's node.</summary>
+    /// <summary>
+    /// The leader keeps a queue for this lock, and will wake the first waiter on the caller's node. After a request with
+    /// <see cref="CompareAndSetRequest.ReservesRetry"/>: the leader orders the retry, so the caller need not back off.
+    /// </summary>
     public bool IsQueued { get; init; }
 
     /// <summary>After a commit, the new version of each written key, in the order of the request.</summary>

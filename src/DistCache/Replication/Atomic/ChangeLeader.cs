@@ -44,7 +44,8 @@ internal sealed class ChangeLeader(
     Func<ChangeLeader, CommitRequest, Task<ChangeReply>> commit,
     IChangeQueues queues,
     RoutingManager routingManager,
-    RunningWrites runningWrites
+    RunningWrites runningWrites,
+    RetryTurns retryTurns
 )
 {
     private readonly Lock _lock = new();
@@ -99,7 +100,11 @@ internal sealed class ChangeLeader(
     private Task<ChangeReply> LeadAsync(NodeName from, PendingChange change) =>
         change.Request is CommitRequest several ? LeadCommitAsync(several, change)
         : change.Request is CompareAndSetRequest request && queues.Concerns(request) ? LeadQueuedAsync(from, request, change)
+        : change.Request is CompareAndSetRequest set && retryTurns.Concerns(set) ? LeadInTurnAsync(from, set, change)
         : RunAsync(change);
+
+    private Task<ChangeReply> LeadInTurnAsync(NodeName from, CompareAndSetRequest request, PendingChange change) =>
+        retryTurns.LeadAsync(from, request, () => RunAsync(change));
 
     private async Task<ChangeReply> LeadCommitAsync(CommitRequest request, PendingChange change)
     {

@@ -137,6 +137,11 @@ internal static class SampleMessages
         var patch = new ValuePatch(Version, [new Splice(7, 3, "new"u8.ToArray()), new Splice(300, 20, default)]);
         var change = new CompareAndSetRequest(Entry.Key, ChangeCondition.Version, Version, false, false, Entry.Remaining, default, Table);
         yield return new PatchRequest(change with { EndsAt = 4_102_444_800_000 }, patch, Length: 70_000);
+        yield return change with
+        {
+            ReservesRetry = true,
+        };
+        yield return new PatchRequest(change with { ReservesRetry = true }, patch, Length: 70_000);
         var part = new CommitPart(
             Bytes("{k}a"),
             ChangeCondition.Version,

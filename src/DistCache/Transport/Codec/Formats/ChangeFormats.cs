@@ -52,12 +52,17 @@ internal static class ChangeFormats
                     .Write(request.Deadline)
                     .Write(request.LockId.Span)
                     .Write(request.IsExpendable);
-                if (request.Ticket != 0 || request.EndsAt != 0 || request.LeavesTombstone)
+                var hasEnd = request.EndsAt != 0 || request.LeavesTombstone || request.ReservesRetry;
+                if (request.Ticket != 0 || hasEnd)
                 {
                     writer.Write(request.Ticket).Write(request.Waits).Write(request.NextTicket);
                 }
 
-                if (request.EndsAt != 0 || request.LeavesTombstone)
+                if (request.ReservesRetry)
+                {
+                    writer.Write(request.EndsAt).Write(request.LeavesTombstone).Write(request.ReservesRetry);
+                }
+                else if (hasEnd)
                 {
                     writer.Write(request.EndsAt).Flag(request.LeavesTombstone);
                 }
@@ -85,6 +90,7 @@ internal static class ChangeFormats
                     NextTicket = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt64() : 0,
                     EndsAt = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt64() : 0,
                     LeavesTombstone = reader.ReadFlag(),
+                    ReservesRetry = reader.ReadFlag(),
                 };
             }
         ),
