@@ -12,7 +12,7 @@ internal enum RedisShape
     Cluster,
 }
 
-/// <summary>The Redis servers of a farm. With TLS, each server also keeps a port in clear text, on which the benchmark controls it.</summary>
+/// <summary>The Redis servers of a farm. With TLS, each server also has a port in clear text for the benchmark's own commands.</summary>
 internal sealed class FarmRedis : IDisposable
 {
     private const int Slots = 16_384;
