@@ -45,7 +45,7 @@ internal sealed class FairUpdateScenarios
         _port.Simulation.Run(4 * Second);
         Finish(loops);
 
-        Assert.That(_completed.Values.Min(), Is.AtLeast(15), Describe);
+        Assert.That(_completed.Values.Min(), Is.AtLeast(28), Describe);
     }
 
     [Test]

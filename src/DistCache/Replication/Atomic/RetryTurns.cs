@@ -56,8 +56,8 @@ internal sealed class RetryTurns(TimeProvider time, Timeouts timeouts)
         }
     }
 
-    /// <summary>A request that expects a version cannot replace a write that overtakes it. Locks have their own queues.</summary>
-    private static bool MayWait(CompareAndSetRequest request) => request is { Condition: ChangeCondition.Version, LockId.IsEmpty: true };
+    /// <summary>A request that expects a version cannot replace a write that overtakes it. An entry's holder never waits.</summary>
+    private static bool MayWait(CompareAndSetRequest request) => request is { Condition: ChangeCondition.Version, ExpectsOwnEntry: false };
 
     /// <summary>Returns the node's place in the line of the key; null if the key has no line and gets none.</summary>
     private Place? Join(NodeName node, CompareAndSetRequest request, bool opensLine)
@@ -89,7 +89,7 @@ internal sealed class RetryTurns(TimeProvider time, Timeouts timeouts)
         }
     }
 
-    /// <summary>Keeps a place after a lost race. A turn includes only one retry, or a node that always loses would never pass it on.</summary>
+    /// <summary>Keeps a place after a lost race. A turn has only one retry, or a node that always loses would keep it.</summary>
     private bool TryKeep(Place place)
     {
         lock (_lock)
