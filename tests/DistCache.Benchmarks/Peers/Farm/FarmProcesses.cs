@@ -5,7 +5,7 @@ namespace DistCache.Benchmarks.Peers.Farm;
 /// <summary>The processes of <see cref="FarmInstance"/> and their Redis servers. With a delay, all their traffic passes a relay.</summary>
 internal sealed class FarmProcesses(FarmSetup setup) : IAsyncDisposable
 {
-    /// <summary>The JIT optimizes rarely called methods late, so it never quite stops. At rest, an instance compiles fewer in a pass.</summary>
+    /// <summary>The JIT never quite stops. An instance at rest compiles fewer methods than this in a pass.</summary>
     private const int RestingMethods = 25;
 
     /// <summary>The JIT compiles a method again only after new calls, so one quiet pass may be a pause between two tiers.</summary>
