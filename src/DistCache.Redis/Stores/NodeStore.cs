@@ -8,7 +8,6 @@ using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Redis.Protocol;
 using DistCache.Redis.Values;
-using DistCache.Replication;
 
 namespace DistCache.Redis;
 

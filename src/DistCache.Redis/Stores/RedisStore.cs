@@ -1,10 +1,10 @@
 using System.Globalization;
+using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Redis.Commands;
 using DistCache.Redis.Protocol;
 using DistCache.Redis.Values;
-using DistCache.Replication;
 
 namespace DistCache.Redis;
 

@@ -3,7 +3,6 @@ using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using DistCache.Caches;
 using DistCache.Engine;
-using DistCache.Replication;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache;

@@ -27,6 +27,7 @@ internal static class LayerMap
         "Engine.IEntries",
         "Engine.ITopology",
         "Engine.CertainRead",
+        "Engine.RetryReservation",
         "Engine.ChangeMode",
         "Engine.EntryRead",
         "Engine.EntryVisitor",

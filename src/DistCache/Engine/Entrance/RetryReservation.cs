@@ -1,8 +1,8 @@
-namespace DistCache.Replication;
+namespace DistCache.Engine;
 
 /// <summary>
 /// Marks a compare-and-set whose caller tries again at once if it loses, so that the key's leader reserves the retry: see
-/// <see cref="RetryTurns"/>. The mark flows with the call, so it also passes an application's wrapper around the cache.
+/// <c>RetryTurns</c>. The mark flows with the call, so it also passes an application's wrapper around the cache.
 /// </summary>
 internal sealed class RetryReservation : IDisposable
 {
