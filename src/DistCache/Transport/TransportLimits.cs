@@ -162,17 +162,22 @@ internal static class TransportLimits
     public const int UnauthenticatedOfAddress = 64;
 
     /// <summary>
-    /// The server's HTTP/2 flow-control window, per stream: enough for 250 MB/s at a round trip of a millisecond.
+    /// The server's HTTP/2 flow-control window, per stream. The server renews the window when half of it is read, so a stream carries at
+    /// least 2 MiB in each round trip: 33 MiB/s at 60 ms. The window is a limit and not a buffer: only unread bytes take memory. An
+    /// unauthenticated client cannot use it, because <see cref="HandshakeMessageBytes"/> ends its connection or stream first.
     /// </summary>
-    public const int ServerWindowBytes = 256 << 10;
-
-    /// <summary>The window of a whole connection. A stream that is not read must not stall the other streams of a proxy.</summary>
-    public const int ConnectionWindowBytes = StreamsPerConnection * ServerWindowBytes;
+    public const int ServerWindowBytes = 4 << 20;
 
     /// <summary>
-    /// The client's HTTP/2 flow-control window, for replies. It can be larger because the sender is a peer that this node chose to dial.
+    /// The window of a whole connection, which limits the unread bytes of all its streams. A stream that is not read must not stall the
+    /// other streams of a proxy; it takes 64 such streams to use up this window.
     /// </summary>
-    public const int ClientWindowBytes = 1 << 20;
+    public const int ConnectionWindowBytes = 64 * ServerWindowBytes;
+
+    /// <summary>
+    /// The client's HTTP/2 flow-control window, for replies. The HTTP client enlarges it further on a link with a long round trip.
+    /// </summary>
+    public const int ClientWindowBytes = 4 << 20;
 
     /// <summary>The longest message on <paramref name="channel"/>. On the bulk channel longer messages are sent in chunks.</summary>
     public static int MessageBytes(PeerChannel channel) =>
