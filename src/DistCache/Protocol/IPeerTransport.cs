@@ -30,7 +30,8 @@ internal interface IPeerTransport
     /// </summary>
     /// <remarks>
     /// Large values get more time: <see cref="PeerRequest.ExtraTime"/> for the request, <see cref="PeerLimits.TimeForLargeReply"/> for the
-    /// reply.
+    /// reply. Where refusals come late, as on Windows, a request whose attempt to connect gets no response may get the refusal of the last
+    /// seconds instead (see <see cref="ForgetRefusal"/>), and a member exchange may wait beyond its time-out for the refusal.
     /// </remarks>
     /// <exception cref="OperationCanceledException">The caller cancelled the request.</exception>
     ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken);
@@ -40,6 +41,12 @@ internal interface IPeerTransport
 
     /// <summary>Why the node or proxy at this address keeps refusing a channel of this node; null if it does not.</summary>
     string? FindRefusal(PeerAddress address) => null;
+
+    /// <summary>
+    /// A new incarnation has appeared at this address, so no refusal of an earlier attempt to connect may be given to a request any more.
+    /// Must be called before the first request for that incarnation. May be called under a lock.
+    /// </summary>
+    void ForgetRefusal(PeerAddress address) { }
 
     /// <summary>Sends the request of a call, and completes the call with the reply.</summary>
     void Send(PeerAddress to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken) =>

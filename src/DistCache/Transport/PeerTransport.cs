@@ -105,6 +105,8 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     public string? FindRefusal(PeerAddress address) =>
         _peers.GetValueOrDefault(address)?.Select(static connection => connection.FindRefusal()).OfType<string>().FirstOrDefault();
 
+    public void ForgetRefusal(PeerAddress address) => _peers.GetValueOrDefault(address)?[0].ForgetRefusal();
+
     public void Send(PeerAddress to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken)
     {
         call.Deadline = _context.DeadlineAfter(timeout, call.Request.ExtraTime);
@@ -152,9 +154,10 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     private PeerConnection[] CreateConnections(PeerAddress address)
     {
         var connections = new PeerConnection[3];
+        var lateRefusal = new LateRefusal(_context.Time);
         foreach (var channel in Enum.GetValues<PeerChannel>())
         {
-            connections[(int)channel] = new PeerConnection(_context, address, channel, connections, RaiseBroken);
+            connections[(int)channel] = new PeerConnection(_context, address, channel, connections, lateRefusal, RaiseBroken);
         }
 
         return connections;

@@ -18,6 +18,7 @@ internal sealed class GossipLoop : IMembership
     private static readonly PeerFault NotAMember = new(FaultKind.Failed, "This node has left its cluster, or has not joined it yet.");
 
     private readonly Lock _lock = new();
+    private readonly HashSet<(NodeIdentity Identity, PeerAddress Address)> _incarnations = [];
     private readonly Swim _swim;
     private readonly SwimTiming _timing;
     private readonly MembershipSettings _settings;
@@ -295,7 +296,9 @@ internal sealed class GossipLoop : IMembership
             self = _swim.Self.Identity.Name;
             if (actions.IsViewStale)
             {
-                _views.Enqueue(_swim.BuildView(now));
+                var view = _swim.BuildView(now);
+                NoteIncarnationsLocked(view);
+                _views.Enqueue(view);
             }
 
             isJoining = _isJoining;
@@ -329,6 +332,18 @@ internal sealed class GossipLoop : IMembership
         {
             _ = LogFailureAsync(DialSeedsAsync(_stopping.Token));
         }
+    }
+
+    /// <summary>Runs before anything can send to a new incarnation, so that no late refusal of its address counts against it.</summary>
+    private void NoteIncarnationsLocked(MembershipView view)
+    {
+        foreach (var member in view.Members.Where(member => !_incarnations.Contains((member.Record.Identity, member.Address))))
+        {
+            _transport.ForgetRefusal(member.Address);
+        }
+
+        _incarnations.Clear();
+        _incarnations.UnionWith(view.Members.Select(static member => (member.Record.Identity, member.Address)));
     }
 
     /// <summary>Completes one probe timeout after the first member was found, so that the other seeds have had time to reply.</summary>
@@ -432,7 +447,15 @@ internal sealed class GossipLoop : IMembership
     private async ValueTask<PeerReply> ProbeForAsync(NodeIdentity from, IndirectProbeRequest request)
     {
         SwimRequest? send = null;
-        Step(now => send = _swim.IsTakingPart && _swim.MayAnswer(request) ? _swim.AskedToProbe(from, request, now) : null);
+        Step(now =>
+        {
+            send = _swim.IsTakingPart && _swim.MayAnswer(request) ? _swim.AskedToProbe(from, request, now) : null;
+            if (!_incarnations.Contains((request.Target, request.Address)))
+            {
+                // The target may have started after the last refusal of its address.
+                _transport.ForgetRefusal(request.Address);
+            }
+        });
         if (send is null)
         {
             return NotAMember;

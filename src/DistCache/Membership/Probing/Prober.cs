@@ -176,6 +176,12 @@ internal sealed class Prober(
                 // Another node declared the member dead, and its address refuses this node's connection: no helper is needed.
                 return;
             }
+
+            if (probe.AreHelpersAsked)
+            {
+                // The refusal came late, so the helpers may have answered before they got theirs. The next probe asks them again.
+                memberTable.MembersToProbe.Add(entry.Name);
+            }
         }
 
         AskHelpers(probe, now);

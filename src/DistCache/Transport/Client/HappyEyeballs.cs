@@ -53,6 +53,11 @@ internal sealed class HappyEyeballs(Func<IPAddress[], CancellationToken, Task<So
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
+            if (OperatingSystem.IsWindows() && Array.TrueForAll(addresses, IPAddress.IsLoopback))
+            {
+                TryDisableSynRetransmissions(socket);
+            }
+
             await socket.ConnectAsync(addresses, port, cancellationToken).ConfigureAwait(false);
             return socket;
         }
@@ -60,6 +65,24 @@ internal sealed class HappyEyeballs(Func<IPAddress[], CancellationToken, Task<So
         {
             socket.Dispose();
             throw;
+        }
+    }
+
+    /// <summary>
+    /// Makes Windows report a refusal at once. Only for loopback, which loses no SYN: elsewhere an attempt without an answer would fail
+    /// early, and a silent machine would count as unreachable.
+    /// </summary>
+    private static void TryDisableSynRetransmissions(Socket socket)
+    {
+        const int SioTcpInitialRto = unchecked((int)0x98000011);
+        try
+        {
+            // TCP_INITIAL_RTO_PARAMETERS: Rtt (2 bytes) is unspecified, MaxSynRetransmissions (1 byte) is "none", and 1 byte of padding.
+            socket.IOControl(SioTcpInitialRto, [0xFF, 0xFF, 0xFE, 0], null);
+        }
+        catch (SocketException)
+        {
+            // The system lacks the option. Its refusals come late, which LateRefusal handles.
         }
     }
 

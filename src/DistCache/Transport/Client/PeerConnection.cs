@@ -15,6 +15,7 @@ internal sealed class PeerConnection(
     PeerAddress address,
     PeerChannel channel,
     PeerConnection[] channels,
+    LateRefusal lateRefusal,
     Action<PeerAddress> broken
 )
 {
@@ -40,6 +41,12 @@ internal sealed class PeerConnection(
     private FaultKind? _logged;
     private bool _wasWoken;
     private bool _wakeAgain;
+    private volatile PeerConnector? _dialling;
+
+    /// <summary>Runs while calls wait for a dial to an address that refuses late; see <see cref="RefuseOverdue"/>.</summary>
+    private ITimer? _refusalTimer;
+    private uint _lastQueuedId;
+    private uint _lastOverdueId;
 
     /// <summary>The peer for which something other than a lean listener has answered, as a proxy for HTTP/2 does.</summary>
     private NodeIdentity? _withoutLean;
@@ -84,6 +91,9 @@ internal sealed class PeerConnection(
             return _refusals.Count > 1 && context.Time.GetElapsedTime(_refusals.At) < RefusalMemory ? _refusals.Reason : null;
         }
     }
+
+    /// <inheritdoc cref="IPeerTransport.ForgetRefusal"/>
+    public void ForgetRefusal() => lateRefusal.Forget();
 
     /// <summary>Takes ownership of a call. The call completes by its deadline, or synchronously if it cannot be sent.</summary>
     public void Send(PeerCall call)
@@ -137,7 +147,13 @@ internal sealed class PeerConnection(
                 return end;
             }
 
-            var id = Pending.Add(call);
+            if (call.Request is ExchangeRequest && _stream is null && lateRefusal.IsExpected)
+            {
+                // Seeds are asked too rarely for a remembered refusal, so their requests wait for the end of the dial.
+                call.Deadline = Math.Max(call.Deadline, context.DeadlineAfter(TransportLimits.HandshakeTimeout, TimeSpan.Zero));
+            }
+
+            var id = _lastQueuedId = Pending.Add(call);
             if (IsIdle)
             {
                 DialLocked(isWoken: false);
@@ -147,7 +163,49 @@ internal sealed class PeerConnection(
                 _latecomers.Add(id);
             }
 
+            WatchForRefusalLocked();
             return null;
+        }
+    }
+
+    private void WatchForRefusalLocked()
+    {
+        if (_refusalTimer is null && _stream is null && lateRefusal.Recent is not null)
+        {
+            _lastOverdueId = _lastQueuedId;
+            _refusalTimer = context.Time.CreateDetachedTimer(static connection => ((PeerConnection)connection!).RefuseOverdue(), this);
+            _refusalTimer.Change(LateRefusal.Wait, Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    /// <summary>
+    /// Gives the remembered refusal to the calls that have waited in vain for a connection. The dial goes on, and its result renews or ends
+    /// the memory.
+    /// </summary>
+    private void RefuseOverdue()
+    {
+        List<PeerCall> calls;
+        PeerFault unsent;
+        lock (_lock)
+        {
+            _refusalTimer?.Dispose();
+            _refusalTimer = null;
+            if (_stream is not null || _dialling is { IsConnected: true } || lateRefusal.Recent is not { } refusal)
+            {
+                return;
+            }
+
+            unsent = refusal with { IsUnsent = true };
+            calls = Pending.Close(id => (int)(id - _lastOverdueId) > 0, out var isEmpty);
+            if (!isEmpty)
+            {
+                WatchForRefusalLocked();
+            }
+        }
+
+        foreach (var call in calls)
+        {
+            context.Completions.Fail(call, unsent);
         }
     }
 
@@ -200,10 +258,14 @@ internal sealed class PeerConnection(
         }
 
         using var connector = new PeerConnector(context, address, channel, TriesLean);
+        var dial = lateRefusal.BeginDial();
+        _dialling = connector;
         var (peer, fault) = await connector.DialAsync().ConfigureAwait(false);
+        var isOutdated = !lateRefusal.TryEndDial(dial, fault);
+        _dialling = null;
         if (peer is null)
         {
-            End(fault!, stood: null);
+            End(fault!, stood: null, isOutdated);
             return;
         }
 
@@ -254,16 +316,17 @@ internal sealed class PeerConnection(
 
     /// <param name="fault">The fault for the pending calls.</param>
     /// <param name="stood">How long the stream was open; null if the dial failed.</param>
-    private void End(PeerFault fault, TimeSpan? stood)
+    /// <param name="isOutdated">The dial was refused late, and a new incarnation has appeared at the address since the dial began.</param>
+    private void End(PeerFault fault, TimeSpan? stood, bool isOutdated = false)
     {
         List<PeerCall> calls;
         var unsent = fault with { IsUnsent = true };
         lock (_lock)
         {
             _refusals = fault.Kind == FaultKind.Refused ? (_refusals.Count + 1, context.Time.GetTimestamp(), fault.Reason) : default;
-            if (stood is null && _wakeAgain)
+            if (stood is null && (_wakeAgain || isOutdated))
             {
-                DialLocked(isWoken: true);
+                DialLocked(isWoken: _wakeAgain);
                 return;
             }
 
@@ -280,6 +343,7 @@ internal sealed class PeerConnection(
             if (!isEmpty)
             {
                 DialLocked(isWoken: false);
+                WatchForRefusalLocked();
             }
             else if (!wasSound)
             {

@@ -42,6 +42,9 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     /// <inheritdoc cref="LeanDial.MetOtherListener"/>
     public bool MetOtherListener => _lean is { MetOtherListener: true };
 
+    /// <summary>True once the address has accepted a TCP connection.</summary>
+    public bool IsConnected => _socket is not null || _lean is { IsConnected: true };
+
     private ConnectionKind Kind => context.Settings.Security.SentKind;
 
     /// <summary>

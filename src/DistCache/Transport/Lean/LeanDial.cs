@@ -8,7 +8,9 @@ namespace DistCache.Transport;
 /// <summary>One attempt to open a lean connection. If it fails after TCP has connected, the libraries dial and find the reason.</summary>
 internal sealed class LeanDial(TransportContext context, PeerAddress address) : IDisposable
 {
-    private IDisposable? _connection;
+    private volatile IDisposable? _connection;
+
+    public bool IsConnected => _connection is not null;
 
     /// <summary>Something other than a lean listener has answered: a proxy for HTTP/2, or a node without the lean carrier.</summary>
     public bool MetOtherListener { get; private set; }
