@@ -29,6 +29,40 @@ public sealed class GossipLoopTests
     }
 
     [Test]
+    public async Task Restart_OfAMember_VoidsTheRefusalsOfItsAddressOnce()
+    {
+        var (a, b) = (_network.Add("a:1", Addresses), _network.Add("b:1", Addresses));
+        await Task.WhenAny(a.Loop.JoinAsync(CancellationToken.None), b.Loop.JoinAsync(CancellationToken.None), Task.CompletedTask);
+        _network.Time.Advance(TimeSpan.FromSeconds(10));
+        var forgotten = 0;
+        _network.Forgot = (node, address) => forgotten += node == a.Address && address == b.Address ? 1 : 0;
+        await _network.KillAsync(b);
+        _network.Time.Advance(TimeSpan.FromSeconds(10));
+        Assert.That(forgotten, Is.Zero);
+
+        var joining = _network.Add("b:1", Addresses).Loop.JoinAsync(CancellationToken.None);
+        _network.Time.Advance(TimeSpan.FromSeconds(10));
+        await joining;
+
+        Assert.That(forgotten, Is.EqualTo(1));
+    }
+
+    [Test]
+    public async Task IndirectProbe_OfAnUnknownIncarnation_VoidsTheRefusalsOfItsAddress()
+    {
+        var helper = _network.Add("a:1", Addresses);
+        await helper.Loop.JoinAsync(CancellationToken.None);
+        var address = PeerAddress.Parse("b:1");
+        List<PeerAddress> forgotten = [];
+        _network.Forgot = (_, at) => forgotten.Add(at);
+        var request = new IndirectProbeRequest(new NodeIdentity(NodeName.Parse("b:1"), 1), address, []);
+
+        await helper.Loop.HandleAsync(new NodeIdentity(NodeName.Parse("c:1"), 1), request, CancellationToken.None);
+
+        Assert.That(forgotten, Does.Contain(address));
+    }
+
+    [Test]
     public void Join_SeedIsSilent_WaitsForTheTimeoutOnly()
     {
         _network.Silent.Add(PeerAddress.Parse("b:1"));

@@ -25,6 +25,9 @@ internal sealed class MemoryNetwork : IAsyncDisposable
     /// <summary>Told of each request and to whom it goes.</summary>
     public Action<PeerAddress, PeerRequest>? Sent { get; set; }
 
+    /// <summary>Told which node forgets the refusals of which address.</summary>
+    public Action<PeerAddress, PeerAddress>? Forgot { get; set; }
+
     public MemoryNode Add(
         string address,
         string[]? seeds = null,
@@ -72,6 +75,8 @@ internal sealed class MemoryNetwork : IAsyncDisposable
         }
 
         public MemoryNode? Node { get; set; }
+
+        public void ForgetRefusal(PeerAddress address) => network.Forgot?.Invoke(from, address);
 
         public async ValueTask<PeerReply> SendAsync(
             PeerAddress to,

@@ -22,9 +22,10 @@ internal sealed class LongRoundTripTests
         var value = new byte[ValueBytes];
         PeerRequest request = isWrite
             ? new WriteRequest("key"u8.ToArray(), false, default, RemainingTime.Unlimited, value, WriteAck.All, 0, false)
-            : new TransferRequest(new SlotSet(), 0, 100);
-        there.OnRequest = (_, _, _) => ValueTask.FromResult<PeerReply>(Ack.Instance);
+            : TestNode.Read("key");
+        there.OnRequest = (_, _, _) => ValueTask.FromResult<PeerReply>(new TransferReply([], 0, IsEnd: true, 0));
         await here.Transport.SendAsync(relay.Address, new TransferRequest(new SlotSet(), 0, 100), TestNode.Patience, default);
+        var reads = 0;
         there.OnRequest = (_, _, _) =>
         {
             if (isWrite)
@@ -33,7 +34,12 @@ internal sealed class LongRoundTripTests
                 return ValueTask.FromResult(TestNode.Echo(request));
             }
 
-            relay.Delay();
+            // The first read comes on the data channel, and is repeated on the bulk channel.
+            if (++reads == 2)
+            {
+                relay.Delay();
+            }
+
             return ValueTask.FromResult<PeerReply>(TestNode.Hit(value));
         };
         if (isWrite)
@@ -46,7 +52,7 @@ internal sealed class LongRoundTripTests
         Assert.That(reply, Is.Not.InstanceOf<PeerFault>());
     }
 
-    /// <summary>Forwards one connection, and holds back one of its directions from <c>Delay</c> until <c>Release</c>.</summary>
+    /// <summary>Forwards connections, and holds back one direction from <c>Delay</c> until <c>Release</c>.</summary>
     private sealed class DelayingRelay : IDisposable
     {
         private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
@@ -76,6 +82,7 @@ internal sealed class LongRoundTripTests
         private async Task RunAsync(PeerAddress target, bool delaysReplies, CancellationToken stop)
         {
             using var dialler = await _listener.AcceptSocketAsync(stop);
+            _ = RunAsync(target, delaysReplies, stop);
             using var listener = new Socket(SocketType.Stream, ProtocolType.Tcp);
             await listener.ConnectAsync(target.Host, target.Port, stop);
             await Task.WhenAll(CopyAsync(dialler, listener, !delaysReplies, stop), CopyAsync(listener, dialler, delaysReplies, stop));

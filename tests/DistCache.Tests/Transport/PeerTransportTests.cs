@@ -651,9 +651,8 @@ internal sealed class PeerTransportTests(DataCarrier carrier) : CarrierTest(carr
         await channel.ReadAsync();
 
         // More than fits into the windows: the write ends only if somebody reads it.
-        var writing = channel.WriteAsync([
-            .. Enumerable.Range(0, requests).SelectMany(i => RawStream.Frame((uint)i, TestNode.Read("key"))),
-        ]);
+        var read = TestNode.Read(new string('k', 3 * TransportLimits.ServerWindowBytes / requests));
+        var writing = channel.WriteAsync([.. Enumerable.Range(0, requests).SelectMany(i => RawStream.Frame((uint)i, read))]);
         Assert.That(() => Volatile.Read(ref handled), Is.GreaterThan(1_000).After(Patience.Milliseconds, 10));
         for (var i = 0; i < 2_000; i++)
         {
