@@ -9,6 +9,10 @@ namespace DistCache.Near;
 /// round trip. So each bucket has a balance of reads against drops, and gets no near copies below a threshold. Threads update a balance
 /// without synchronization, because a lost update only delays a decision.
 /// </para>
+/// <para>
+/// With many keys a bucket is read too rarely to learn that by itself. So the node also keeps one balance of all buckets that are not
+/// popular. While that is negative, a bucket gets a near copy only after it has been read several times.
+/// </para>
 /// </summary>
 /// <param name="tables">
 /// The number of tables over which the primaries are spread. With one table, a write also invalidates its bucket at all other primaries.
@@ -25,8 +29,15 @@ internal sealed class NearBuckets(int tables)
     /// <summary>A new bucket begins at 0, and falls below this balance with its third unread near copy.</summary>
     private const int AdmissionThreshold = -40;
 
+    /// <summary>The threshold while near copies do not pay on the whole. A new bucket reaches it with its fourth read.</summary>
+    private const int ThriftyThreshold = 3;
+
+    /// <summary>The overall balance remembers about 400 drops or hits, so a few busy keys do not turn it.</summary>
+    private const int OverallLimit = 4_096;
+
     private readonly uint[] _stamps = new uint[tables * KeyBucket.Count];
     private readonly sbyte[] _balances = new sbyte[tables * KeyBucket.Count];
+    private int _overall = OverallLimit;
 
     /// <summary>The index of a primary's bucket, for the other methods. It is valid for one slot map.</summary>
     public int IndexOf(int primary, ushort bucket) => (primary % tables * KeyBucket.Count) + bucket;
@@ -42,21 +53,34 @@ internal sealed class NearBuckets(int tables)
         if (_balances[index] < sbyte.MaxValue)
         {
             Add(index, GainOfHit);
+            AddOverall(GainOfHit);
         }
     }
 
-    public void CountDrop(int index) => Add(index, -CostOfDrop);
+    public void CountDrop(int index)
+    {
+        Add(index, -CostOfDrop);
+        AddOverall(-CostOfDrop);
+    }
 
     /// <summary>Whether a read that goes to the primary should leave a near copy.</summary>
     public bool TryAdmit(int index)
     {
-        if (_balances[index] >= AdmissionThreshold)
+        if (_balances[index] >= (_overall < 0 ? ThriftyThreshold : AdmissionThreshold))
         {
             return true;
         }
 
         Add(index, 1);
         return false;
+    }
+
+    private void AddOverall(int amount)
+    {
+        if (Math.Clamp(_overall + amount, -OverallLimit, OverallLimit) is var balance && balance != _overall)
+        {
+            _overall = balance;
+        }
     }
 
     private void Add(int index, int amount) =>
