@@ -85,7 +85,9 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
     public override void OnFollows() => _isFollowing = true;
 
     /// <summary>Ends the wait if it has lasted for the hedge delay; then <see cref="Resume"/> must follow.</summary>
-    public bool TryHedge(TimeProvider time)
+    /// <param name="time">The clock.</param>
+    /// <param name="nextDue">Lowered to the time after which this read must be looked at again.</param>
+    public bool TryHedge(TimeProvider time, ref TimeSpan nextDue)
     {
         Interlocked.Exchange(ref _isWatched, false);
         var since = Volatile.Read(ref _waitingSince);
@@ -94,8 +96,9 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
             return false;
         }
 
-        if (time.GetElapsedTime(since) < HedgeDelay)
+        if (HedgeDelay - time.GetElapsedTime(since) is var left && left > TimeSpan.Zero)
         {
+            nextDue = left < nextDue ? left : nextDue;
             Watch();
             return false;
         }

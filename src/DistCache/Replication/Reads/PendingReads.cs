@@ -73,10 +73,11 @@ internal sealed class PendingReads
 
     private void OnTick()
     {
-        var count = Volatile.Read(ref _watchedCount);
+        // A tick wakes two threads, so the next one comes only when a read can be due. A read that begins now is not due before this.
+        var (count, nextDue) = (Volatile.Read(ref _watchedCount), HedgeDelay.Shortest);
         for (var i = 0; i < count; i++)
         {
-            if (_watched.TryDequeue(out var read) && read.TryHedge(_time))
+            if (_watched.TryDequeue(out var read) && read.TryHedge(_time, ref nextDue))
             {
                 // This may run code of the read's caller, which must not delay the timer for other reads.
                 ThreadPoolHop.Run(_time, read.Resume);
@@ -85,7 +86,7 @@ internal sealed class PendingReads
 
         if (Interlocked.Add(ref _watchedCount, -count) > 0)
         {
-            _timer.Change(Tick, Timeout.InfiniteTimeSpan);
+            _timer.Change(nextDue > Tick ? nextDue : Tick, Timeout.InfiniteTimeSpan);
         }
     }
 }
