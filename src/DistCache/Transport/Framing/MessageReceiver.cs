@@ -1,4 +1,5 @@
 using DistCache.Protocol;
+using static MessagePack.MessagePackCode;
 
 namespace DistCache.Transport;
 
@@ -33,6 +34,10 @@ internal sealed class MessageReceiver(TransportContext context, Hello peer, Mess
             );
         }
     }
+
+    /// <summary>The kind of the next message; null unless its first two bytes show it, as they do for the frequent kinds.</summary>
+    public MessageKind? NextKind =>
+        _rest.Span is [>= MinFixArray and <= MaxFixArray, <= MaxFixInt and var kind, ..] ? (MessageKind)kind : null;
 
     /// <summary>Handles the next message; false if it was the last of its batch.</summary>
     /// <exception cref="ProtocolViolationException">The bytes are not a valid message.</exception>

@@ -57,7 +57,7 @@ internal sealed class LeanFrameReader(bool isDialler)
 
     public Status Status { get; private set; }
 
-    /// <summary>The memory for the next read, which <see cref="Advance"/> must follow. Valid only after <see cref="LeanEvent.None"/>.</summary>
+    /// <summary>The memory for the next read, after <see cref="LeanEvent.None"/>. <see cref="Advance"/> must follow.</summary>
     public Memory<byte> GetRoom()
     {
         _bytes.AsSpan(_start.._end).CopyTo(_bytes);

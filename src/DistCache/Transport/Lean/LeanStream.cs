@@ -160,10 +160,16 @@ internal sealed class LeanStream(LeanSocket socket, Stream stream, bool isDialle
             return;
         }
 
-        var payload = new byte[PingBytes];
-        BinaryPrimitives.WriteInt64BigEndian(payload, ping);
-        await WriteAsync(Frame(FrameType.Ping, EndOrAck, 0, payload)).ConfigureAwait(false);
-        Volatile.Write(ref _isAnsweringPing, false);
+        try
+        {
+            var payload = new byte[PingBytes];
+            BinaryPrimitives.WriteInt64BigEndian(payload, ping);
+            await WriteAsync(Frame(FrameType.Ping, EndOrAck, 0, payload)).ConfigureAwait(false);
+        }
+        finally
+        {
+            Volatile.Write(ref _isAnsweringPing, false);
+        }
     }
 
     private void SendPing() => WriteAsync(Frame(FrameType.Ping, 0, 0, new byte[PingBytes])).IgnoreFailure();

@@ -30,7 +30,9 @@ internal sealed class PortListener(Socket socket) : IConnectionListener
             {
                 accepted = await socket.AcceptAsync(cancellationToken).ConfigureAwait(false);
                 accepted.NoDelay = true;
-                return new AcceptedConnection(accepted, _kestrel);
+                var connection = new AcceptedConnection(accepted, _kestrel);
+                accepted = null;
+                return connection;
             }
             catch (Exception exception)
                 when (exception is ObjectDisposedException or SocketException { SocketErrorCode: SocketError.OperationAborted })
@@ -40,6 +42,9 @@ internal sealed class PortListener(Socket socket) : IConnectionListener
             catch (SocketException error) when (error.SocketErrorCode != SocketError.TooManyOpenSockets)
             {
                 // The client has reset the connection while it waited in the backlog.
+            }
+            finally
+            {
                 accepted?.Dispose();
             }
         }

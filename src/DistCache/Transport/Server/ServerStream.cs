@@ -50,6 +50,20 @@ internal sealed class ServerStream
         || Volatile.Read(ref _pinnedBytes) > TransportLimits.BytesInFlight
         || _writer.IsFull;
 
+    /// <summary>
+    /// All peers wait for the thread of a <see cref="SocketPoller"/>, so it handles only the frequent requests that are short and run no
+    /// code of the application. For any other request the whole reader moves to the thread pool, which keeps the order of the stream.
+    /// </summary>
+    private bool MustLeavePoller =>
+        SocketPoller.IsCurrentThread
+        && _receiver.NextKind switch
+        {
+            MessageKind.Read => Tracing.IsListenedTo,
+            MessageKind.Replicate or MessageKind.ChangeCopy or MessageKind.Touch => false,
+            MessageKind.Drop or MessageKind.Lease or MessageKind.OwnerLease => false,
+            _ => true,
+        };
+
     public async Task RunAsync()
     {
         Metrics.ServedChannels(1);
@@ -121,6 +135,11 @@ internal sealed class ServerStream
                 _receiver.Begin(batch);
                 for (var isMore = true; isMore; )
                 {
+                    if (MustLeavePoller)
+                    {
+                        await SocketPoller.LeaveAsync();
+                    }
+
                     isMore = HandleWhatCame();
                     _writer.Wake();
                     while (IsFull)
@@ -142,7 +161,7 @@ internal sealed class ServerStream
         }
     }
 
-    /// <summary>Handles the messages of a batch. Returns true if it stopped before the last message because a limit was reached.</summary>
+    /// <summary>Handles the messages of a batch. Returns true if it stopped before the last message, which must wait.</summary>
     private bool HandleWhatCame()
     {
         if (_dialler.Channel == PeerChannel.Control)
@@ -152,7 +171,7 @@ internal sealed class ServerStream
 
         while (_receiver.HandleNext())
         {
-            if (IsFull)
+            if (IsFull || MustLeavePoller)
             {
                 return true;
             }

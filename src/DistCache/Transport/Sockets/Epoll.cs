@@ -6,7 +6,7 @@ using Microsoft.Win32.SafeHandles;
 namespace DistCache.Transport;
 
 /// <summary>An epoll instance of Linux, with edge-triggered sockets. One thread waits; any thread may call the other members.</summary>
-internal sealed unsafe partial class Epoll : IDisposable
+internal sealed partial class Epoll : IDisposable
 {
     public const int Readable = 0x1;
     public const int Writable = 0x4;
@@ -69,13 +69,10 @@ internal sealed unsafe partial class Epoll : IDisposable
     /// <summary>Waits for events, and returns their number, which may be 0.</summary>
     public int Wait()
     {
-        fixed (int* events = _events)
-        {
-            var count = Wait(_epoll, events, MostEvents, timeout: -1);
-            return count >= 0 ? count
-                : Marshal.GetLastPInvokeError() == Interrupted ? 0
-                : throw LastError();
-        }
+        var count = Wait(_epoll, _events, MostEvents, timeout: -1);
+        return count >= 0 ? count
+            : Marshal.GetLastPInvokeError() == Interrupted ? 0
+            : throw LastError();
     }
 
     /// <summary>An event of the last <see cref="Wait()"/>.</summary>
@@ -102,7 +99,7 @@ internal sealed unsafe partial class Epoll : IDisposable
 
     private bool TryChange(Change change, SafeHandle file, int id, int flags)
     {
-        var words = stackalloc int[] { flags, 0, 0, 0 };
+        Span<int> words = [flags, 0, 0, 0];
         words[EventWords - 2] = id;
         return Control(_epoll, change, file, words) == 0;
     }
@@ -111,10 +108,10 @@ internal sealed unsafe partial class Epoll : IDisposable
     private static partial int Create(int flags);
 
     [LibraryImport("libc", EntryPoint = "epoll_ctl", SetLastError = true)]
-    private static partial int Control(SafeHandle epoll, Change change, SafeHandle file, int* description);
+    private static partial int Control(SafeHandle epoll, Change change, SafeHandle file, ReadOnlySpan<int> description);
 
     [LibraryImport("libc", EntryPoint = "epoll_wait", SetLastError = true)]
-    private static partial int Wait(SafeHandle epoll, int* events, int mostEvents, int timeout);
+    private static partial int Wait(SafeHandle epoll, Span<int> events, int mostEvents, int timeout);
 
     [LibraryImport("libc", EntryPoint = "eventfd")]
     private static partial int CreateEvent(uint value, int flags);

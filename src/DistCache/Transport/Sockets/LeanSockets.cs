@@ -3,7 +3,7 @@ using System.Net.Sockets;
 
 namespace DistCache.Transport;
 
-/// <summary>Makes the sockets of a node's lean carrier, and spreads them over its pollers, which start when they are first needed.</summary>
+/// <summary>Makes the sockets of a node's lean carrier, and spreads them over its pollers, which start when needed.</summary>
 /// <param name="mayPoll">False to use the asynchronous sockets of .NET although the system has epoll.</param>
 internal sealed class LeanSockets(bool mayPoll) : IDisposable
 {

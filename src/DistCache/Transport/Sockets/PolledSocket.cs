@@ -19,8 +19,8 @@ internal sealed class PolledSocket : LeanSocket
     /// <summary>No further event will come, so nobody may wait for one.</summary>
     private volatile bool _hasEnded;
 
-    /// <summary>The reader has had an event, and has not read since.</summary>
-    private bool _mayHaveBytes;
+    /// <summary>The socket is new, or the reader has had an event and has not read since.</summary>
+    private bool _mayHaveBytes = true;
 
     public PolledSocket(Socket socket, SocketPoller poller)
         : base(socket)

@@ -99,14 +99,14 @@ internal sealed class SocketPoller : IDisposable
         _isPolling = true;
         while (!_isDisposed)
         {
+            // An edge is reported once, so no failure may cost the sockets their events.
             var count = _epoll.Wait();
-            KeepPaceWithThreadPool();
+            Guard.TryRun(static poller => poller.KeepPaceWithThreadPool(), this);
             for (var i = 0; i < count; i++)
             {
                 var (id, flags) = _epoll.EventAt(i);
                 if (_sockets.TryGetValue(id, out var socket))
                 {
-                    // An edge is reported once, so a failure must not cost the other sockets their events.
                     Guard.TryRun(static work => work.socket.OnEvent(work.flags), (socket, flags));
                 }
             }

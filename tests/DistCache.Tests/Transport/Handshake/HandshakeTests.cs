@@ -34,7 +34,8 @@ internal sealed class HandshakeTests(DataCarrier carrier) : CarrierTest(carrier)
 
         await here.SendAsync(there, TestNode.Read("key"));
 
-        Assert.That(here.Transport.FeaturesOf(there.Address), Is.EqualTo(PeerFeatures.Batches | PeerFeatures.Changes));
+        var lean = Current == DataCarrier.Libraries ? PeerFeatures.None : PeerFeatures.LeanCarrier;
+        Assert.That(here.Transport.FeaturesOf(there.Address), Is.EqualTo(PeerFeatures.Batches | PeerFeatures.Changes | lean));
     }
 
     [TestCase("secret", "secret", true)]

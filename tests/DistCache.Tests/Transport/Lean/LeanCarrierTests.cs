@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
+using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Transport;
 using Grpc.Core;
@@ -120,6 +121,28 @@ internal sealed class LeanCarrierTests(DataCarrier lean)
 
             Assert.That(SocketPoller.IsCurrentThread, Is.False);
         }
+    }
+
+    [Test]
+    public async Task Request_ThatMayTakeLong_IsNotHandledByThePoller()
+    {
+        await using var there = await TestNode.StartAsync("there", carrier: lean);
+        await using var here = TestNode.Create("here", carrier: lean);
+        var onPoller = 0;
+        there.OnRequest = (_, request, _) =>
+        {
+            Interlocked.Add(ref onPoller, request is WriteRequest && SocketPoller.IsCurrentThread ? 1 : 0);
+            return ValueTask.FromResult(TestNode.Echo(request));
+        };
+        var write = new WriteRequest("key"u8.ToArray(), false, default, RemainingTime.Unlimited, new byte[1], WriteAck.All, 0, false);
+
+        for (var i = 0; i < 200; i++)
+        {
+            var replies = await Task.WhenAll(here.SendAsync(there, TestNode.Read("key")).AsTask(), here.SendAsync(there, write).AsTask());
+            Assert.That(replies, Has.None.TypeOf<PeerFault>());
+        }
+
+        Assert.That(onPoller, Is.Zero);
     }
 
     private static IEnumerable<TestCaseData> BadReplies()

@@ -244,7 +244,11 @@ internal sealed class BadInputTests(DataCarrier carrier) : CarrierTest(carrier)
     [Test]
     public async Task Stranger_ThatSendsMoreThan64KiB_IsCutOff()
     {
-        using var channel = new RawStream(_node.Address, [0, 0, 0, 0xFF, 0xFF, .. new byte[40_000]]);
+        // A connection that is cut off before the port has handled its request is counted under another reason.
+        var time = new ManualTime();
+        await using var node = await TestNode.StartAsync("patient", time: time);
+        using var channel = new RawStream(node.Address, [0, 0, 0, 0xFF, 0xFF, .. new byte[40_000]]);
+        await Wait.UntilAsync(() => time.ActiveTimers == 2, "the connection and its stream each have their time limit");
 
         async Task GoOnAsync()
         {
