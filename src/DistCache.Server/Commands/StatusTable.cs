@@ -18,6 +18,7 @@ internal static class StatusTable
             member is { UsedBytes: { } used, LimitBytes: { } limit } ? $"{Sizes.Format(used)}/{Sizes.Format(limit)}" : "-"
         ),
         ("RELEASE", static member => member.Release ?? "-"),
+        ("CARRIER", static member => member.Carrier ?? "-"),
     ];
 
     public static string[] Format(ClusterStatus status)

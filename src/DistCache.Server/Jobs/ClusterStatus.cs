@@ -18,6 +18,9 @@ internal sealed record MemberStatus(string Name, string Address, string State, s
 
     public long? LimitBytes { get; init; }
 
+    /// <inheritdoc cref="MemberDetails.Carrier"/>
+    public string? Carrier { get; init; }
+
     public static MemberStatus Of(MemberReport report)
     {
         var member = report.Member;
@@ -27,6 +30,7 @@ internal sealed record MemberStatus(string Name, string Address, string State, s
             Entries = report.Entries,
             UsedBytes = report.UsedBytes,
             LimitBytes = report.LimitBytes,
+            Carrier = report.Details?.Carrier,
         };
     }
 }

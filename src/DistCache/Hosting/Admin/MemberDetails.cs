@@ -64,6 +64,13 @@ public sealed class MemberDetails
     public IReadOnlyList<string>? CutOffServers { get; internal set; }
 
     /// <summary>
+    /// What carries the member's requests to its peers: "lean" (see <see cref="ClusterOptions.LeanCarrier"/>), "libraries", or "mixed" if
+    /// that differs between its peers. Null if it has no data channel open, or runs release 0.4.
+    /// </summary>
+    [JsonInclude]
+    public string? Carrier { get; internal set; }
+
+    /// <summary>
     /// The values in effect of the settings on which members should agree, by names such as <c>Replication.WriteAck</c>.
     /// </summary>
     [JsonInclude]

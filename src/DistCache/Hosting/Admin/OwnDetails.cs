@@ -16,7 +16,8 @@ internal sealed class OwnDetails(
     Func<IHealthCheck> createCheck,
     LockPart locks,
     RestartPart restart,
-    AbsentMembers absent
+    AbsentMembers absent,
+    Func<(int Lean, int Libraries)> countDataChannels
 )
 {
     public async Task<MemberDetails> ReadAsync()
@@ -43,6 +44,13 @@ internal sealed class OwnDetails(
             LockProblem = locks.Majority.Describe()?.Problem,
             FileProblem = restart.FindWaitForFiles(),
             CutOffServers = [.. absent.FindUnexplained().Select(static server => server.Identity.Name.ToString())],
+            Carrier = countDataChannels() switch
+            {
+                (0, 0) => null,
+                (_, 0) => "lean",
+                (0, _) => "libraries",
+                _ => "mixed",
+            },
             Settings = SettingsOfAll()
                 .Concat(view.Self.IsClient ? [] : SettingsOfServers())
                 .ToDictionary(

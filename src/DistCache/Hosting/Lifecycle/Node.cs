@@ -138,6 +138,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     /// <summary>The node must be started and stopped, because it has a port or a folder that only one node can use.</summary>
     public bool HasStart { get; }
 
+    /// <inheritdoc cref="PeerTransport.CountDataChannels"/>
+    public (int Lean, int Libraries) CountDataChannels() => _transport.CountDataChannels();
+
     /// <summary>Opens the port and joins the cluster. A local cache only opens its folders, if it has any.</summary>
     /// <exception cref="PortTakenException">All ports are in use. Nothing has happened yet, so the node can be started again.</exception>
     /// <exception cref="IOException">The port cannot be opened for another reason.</exception>

@@ -18,7 +18,8 @@ internal static class AdminRegistration
             () => DistCacheHealthChecksBuilderExtensions.CreateCheck(services),
             engine.Locks,
             engine.Restart,
-            engine.Context.Routing.Absent
+            engine.Context.Routing.Absent,
+            node.CountDataChannels
         );
         var snapshots = engine is { Restart: { OwnSave: { } save, DiskLog: { } log }, Seams.Disk: { } disk }
             ? new SnapshotSource(save, log, disk, engine.Seams.Time, engine.Context.Tasks.Stopping)
