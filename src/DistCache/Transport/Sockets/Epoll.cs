@@ -66,16 +66,16 @@ internal sealed partial class Epoll : IDisposable
 
     public void Remove(Socket socket) => ChangeSocket(Change.Remove, socket, InterruptId);
 
-    /// <summary>Waits for events, and returns their number, which may be 0.</summary>
-    public int Wait()
+    /// <summary>Fetches events, and returns their number, which may be 0 even if the call blocks.</summary>
+    public int Wait(bool blocks)
     {
-        var count = Wait(_epoll, _events, MostEvents, timeout: -1);
+        var count = Wait(_epoll, _events, MostEvents, timeout: blocks ? -1 : 0);
         return count >= 0 ? count
             : Marshal.GetLastPInvokeError() == Interrupted ? 0
             : throw LastError();
     }
 
-    /// <summary>An event of the last <see cref="Wait()"/>.</summary>
+    /// <summary>An event of the last <see cref="Wait(bool)"/>.</summary>
     public (int Id, int Flags) EventAt(int index) => (_events[((index + 1) * EventWords) - 2], _events[index * EventWords]);
 
     /// <summary>Ends the present wait and all later ones at once.</summary>

@@ -17,8 +17,14 @@ internal sealed class SocketPoller : IDisposable
     /// <summary>How often the thread checks, while it has work, that the thread pool still runs.</summary>
     private const int CheckIntervalMilliseconds = 25;
 
-    /// <summary>A thread pool that has not run the check within this time is starved.</summary>
-    private const int StarvedMilliseconds = 50;
+    /// <summary>The thread rests if the thread pool has not run the check within this time.</summary>
+    private const int LateMilliseconds = 30;
+
+    /// <summary>A check that takes this long shows starvation, and not only a busy machine.</summary>
+    private const int StarvedMilliseconds = 80;
+
+    /// <summary>A starved thread pool runs in bursts, so one check that is in time does not show that it has recovered.</summary>
+    private const int StarvationMemoryMilliseconds = 1_000;
 
     [ThreadStatic]
     private static bool _isPolling;
@@ -29,6 +35,7 @@ internal sealed class SocketPoller : IDisposable
     private readonly GuardedJob _check;
     private volatile bool _isDisposed;
     private long _checkedAt;
+    private long _starvedUntil;
     private int _lastId;
 
     private SocketPoller(Epoll epoll)
@@ -99,38 +106,54 @@ internal sealed class SocketPoller : IDisposable
         _isPolling = true;
         while (!_isDisposed)
         {
-            // An edge is reported once, so no failure may cost the sockets their events.
-            var count = _epoll.Wait();
-            Guard.TryRun(static poller => poller.KeepPaceWithThreadPool(), this);
-            for (var i = 0; i < count; i++)
+            var count = _epoll.Wait(blocks: true);
+            var hasRested = RestIfThreadPoolIsStarved();
+            Dispatch(count);
+            if (hasRested)
             {
-                var (id, flags) = _epoll.EventAt(i);
-                if (_sockets.TryGetValue(id, out var socket))
-                {
-                    Guard.TryRun(static work => work.socket.OnEvent(work.flags), (socket, flags));
-                }
+                // All peers get their answers in the same turn. Otherwise one of them would always have just heard from this node.
+                Dispatch(_epoll.Wait(blocks: false));
             }
         }
 
         _epoll.Dispose();
     }
 
-    /// <summary>
-    /// Rests while the thread pool is starved. Such a node renews no lease, and cannot finish a request that needs another node. If it
-    /// still answered the other requests, its peers would not notice the stall, and each of their writes would wait for it.
-    /// </summary>
-    private void KeepPaceWithThreadPool()
+    private void Dispatch(int count)
     {
-        var elapsed = Environment.TickCount64 - _checkedAt;
-        if (_hasPoolRun.IsSet && elapsed >= CheckIntervalMilliseconds)
+        for (var i = 0; i < count; i++)
         {
-            _checkedAt += elapsed;
+            var (id, flags) = _epoll.EventAt(i);
+            if (_sockets.TryGetValue(id, out var socket))
+            {
+                // An edge is reported once, so a failure must not cost the other sockets their events.
+                Guard.TryRun(static work => work.socket.OnEvent(work.flags), (socket, flags));
+            }
+        }
+    }
+
+    /// <summary>
+    /// While the thread pool is starved, each round waits for a turn there. Such a node cannot finish a request that needs another node.
+    /// If it still answered the other requests, its peers would not notice the stall, and their writes would keep waiting for it.
+    /// </summary>
+    private bool RestIfThreadPoolIsStarved()
+    {
+        var now = Environment.TickCount64;
+        if (_hasPoolRun.IsSet && (now - _checkedAt >= CheckIntervalMilliseconds || now < _starvedUntil))
+        {
+            _checkedAt = now;
             _hasPoolRun.Reset();
             _check.Queue();
         }
-        else if (elapsed >= StarvedMilliseconds && !_isDisposed)
+
+        if (_isDisposed || (now >= _starvedUntil && (_hasPoolRun.IsSet || now - _checkedAt < LateMilliseconds)))
         {
-            _hasPoolRun.Wait();
+            return false;
         }
+
+        Guard.TryRun(static turn => turn.Wait(), _hasPoolRun);
+        now = Environment.TickCount64;
+        _starvedUntil = now - _checkedAt >= StarvedMilliseconds ? now + StarvationMemoryMilliseconds : _starvedUntil;
+        return true;
     }
 }
