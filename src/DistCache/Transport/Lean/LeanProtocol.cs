@@ -86,6 +86,10 @@ internal static class LeanProtocol
                 .. Frame(FrameType.Headers, EndHeaders, StreamId, [Status200, .. Field("content-type", "application/grpc")]),
             ];
 
+    /// <summary>Follows the trailers: the dialler may stop sending, and may close the connection. Both frames say "no error".</summary>
+    public static ReadOnlyMemory<byte> Farewell { get; } =
+        (byte[])[.. Frame(FrameType.Reset, 0, StreamId, [0, 0, 0, 0]), .. Frame(FrameType.GoAway, 0, 0, [0, 0, 0, StreamId, 0, 0, 0, 0])];
+
     /// <summary>What a lean dialler sends first.</summary>
     public static ReadOnlyMemory<byte> Opening(bool isTls) => isTls ? TlsOpening : ClearOpening;
 

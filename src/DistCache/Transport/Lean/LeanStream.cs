@@ -20,6 +20,9 @@ namespace DistCache.Transport;
 [SuppressMessage("Usage", "CA2213", Justification = "The semaphore and the token source hold no resource, and are used after the end.")]
 internal sealed class LeanStream(LeanSocket socket, Stream stream, bool isDialler, KeepAlive keepAlive) : IServedStream, IDisposable
 {
+    /// <summary>What is still read after the final status: more than the longest message, whose sender then reads the status.</summary>
+    private const int MostIgnoredBytes = 2 << 20;
+
     private readonly LeanFrameReader _reader = new(isDialler);
     private readonly MessageBuffer _unsent = new();
     private readonly CancellationTokenSource _aborted = new();
@@ -132,9 +135,12 @@ internal sealed class LeanStream(LeanSocket socket, Stream stream, bool isDialle
     {
         socket.RunsInline = false;
         using var limit = cancellationToken.OnCancel(Abort);
-        await WriteAsync((byte[])[.. Trailers(status), .. Frame(FrameType.GoAway, 0, 0, [0, 0, 0, StreamId, 0, 0, 0, 0])])
-            .ConfigureAwait(false);
-        await stream.CopyToAsync(Stream.Null, CancellationToken.None).ConfigureAwait(false);
+        await WriteAsync((byte[])[.. Trailers(status), .. Farewell.Span]).ConfigureAwait(false);
+        var ignored = new byte[4 << 10];
+        for (var (left, count) = (MostIgnoredBytes, 1); left > 0 && count > 0; left -= count)
+        {
+            count = await stream.ReadAsync(ignored, CancellationToken.None).ConfigureAwait(false);
+        }
     }
 
     public void Abort()

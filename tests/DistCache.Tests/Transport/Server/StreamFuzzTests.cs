@@ -118,9 +118,10 @@ internal sealed class StreamFuzzTests(DataCarrier carrier) : CarrierTest(carrier
                 peak = Math.Max(peak, GC.GetTotalMemory(forceFullCollection: false) - _heapBefore);
             }
         }
-        catch (Exception exception) when (exception is IOException or HttpRequestException or OperationCanceledException)
+        catch (Exception exception)
+            when (exception is IOException or HttpRequestException or OperationCanceledException or ObjectDisposedException)
         {
-            // Shown the door.
+            // Shown the door. A client that has noticed that before its next write has disposed of the stream.
         }
 
         TestContext.Out.WriteLine(
