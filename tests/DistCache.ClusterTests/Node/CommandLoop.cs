@@ -69,8 +69,7 @@ internal sealed class CommandLoop(
             case Command.IsSafe:
                 return reply with { IsSafe = await cluster.IsSafeToStopAsync() };
             case Command.Block:
-                var blocked = await Task.WhenAll(command.Keys.Select(key => Task.Run(() => cache.Get(key))));
-                return reply with { Values = [.. blocked.Select(TextOf)] };
+                return reply with { Values = [.. (await GetBlockingAsync(command)).Select(TextOf)] };
             case Command.GetStarved:
                 return reply with { Values = [.. (await GetStarvedAsync(command)).Select(TextOf)] };
             case Command.FixPool:
@@ -79,6 +78,25 @@ internal sealed class CommandLoop(
                 return reply;
             default:
                 return await (more ?? throw new ArgumentException($"\"{command.Verb}\" is not a verb."))(command, reply);
+        }
+    }
+
+    /// <summary>All callers are in the pool's shared queue before the first begins, so the work for each reply queues behind them.</summary>
+    private Task<byte[]?[]> GetBlockingAsync(Command command)
+    {
+        var areQueued = new TaskCompletionSource();
+        var reads = Task.WhenAll(
+            command.Keys.Select(key =>
+                Task.Factory.StartNew(() => Get(key), CancellationToken.None, TaskCreationOptions.PreferFairness, TaskScheduler.Default)
+            )
+        );
+        areQueued.SetResult();
+        return reads;
+
+        byte[]? Get(string key)
+        {
+            areQueued.Task.Wait();
+            return cache.Get(key);
         }
     }
 
