@@ -53,7 +53,8 @@ internal sealed class HappyEyeballs(Func<IPAddress[], CancellationToken, Task<So
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
-            if (OperatingSystem.IsWindows() && Array.TrueForAll(addresses, IPAddress.IsLoopback))
+            // Earlier builds do not know the value for "no retransmissions".
+            if (OperatingSystem.IsWindowsVersionAtLeast(10, 0, 16_299) && Array.TrueForAll(addresses, IPAddress.IsLoopback))
             {
                 TryDisableSynRetransmissions(socket);
             }
