@@ -36,6 +36,31 @@ internal sealed class FairUpdateScenarios
         Assert.That(_port.Await(UpdateAsync(_port.Leader)), Is.EqualTo(_completed.Values.Sum() + 1));
     }
 
+    /// <summary>An application's own loop reserves no retry, and neither does a node of release 0.4.</summary>
+    [Test]
+    public void OwnLoop_BesideNodesThatTakeTurns_GetsItsShare()
+    {
+        Form(nodes: 3);
+
+        var loops = Start(node => node == _port.Caller ? LoopAsync(CacheOf(node).Caches.Items) : UpdateAsync(node));
+        _port.Simulation.Run(4 * Second);
+        Finish(loops);
+
+        Assert.That(_completed[_port.Caller], Is.AtLeast(0.5 * _completed[_port.Replica]), Describe);
+
+        async Task LoopAsync(IDistCache cache)
+        {
+            for (var attempt = 0; attempt < 1_000; attempt++)
+            {
+                var item = await cache.GetForChangeAsync(Key);
+                if (await cache.TrySetAsync(Key, "1"u8.ToArray(), item?.Version ?? CacheVersion.None) is not null)
+                {
+                    return;
+                }
+            }
+        }
+    }
+
     [Test]
     public void RedisCommands_OnOneBusyKey_CompleteOnAllNodes([Values("RPUSH k x", "APPEND k x")] string command)
     {

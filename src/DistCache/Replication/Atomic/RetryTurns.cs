@@ -32,10 +32,11 @@ internal sealed class RetryTurns(TimeProvider time, Timeouts timeouts)
     public async Task<ChangeReply> LeadAsync(NodeName from, CompareAndSetRequest request, Func<Task<ChangeReply>> run)
     {
         var place = _hasLines ? Join(from, request, opensLine: false) : null;
-        if (place is { Task.IsCompleted: false } && MayWait(request))
+        var mustWait = place is { Task.IsCompleted: false } && MayWait(request);
+        if (mustWait)
         {
             // After this time the request runs out of turn, so that it keeps most of its own time however long the line is.
-            Task turn = place.Task.ForOneWaiter().AsTask().WaitAsync(timeouts.ReplicaReply, time);
+            Task turn = place!.Task.ForOneWaiter().AsTask().WaitAsync(timeouts.ReplicaReply, time);
             await turn.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
@@ -43,8 +44,10 @@ internal sealed class RetryTurns(TimeProvider time, Timeouts timeouts)
         try
         {
             var reply = await run().ConfigureAwait(false);
-            willRetry = request.ReservesRetry && reply.Outcome == ChangeOutcome.NotExpected;
-            return willRetry ? reply with { IsQueued = true } : reply;
+
+            // The wait has outdated the request. Without a retry in its turn, a sender that cannot reserve one would lose for ever.
+            willRetry = (request.ReservesRetry || mustWait) && reply.Outcome == ChangeOutcome.NotExpected;
+            return willRetry && request.ReservesRetry ? reply with { IsQueued = true } : reply;
         }
         finally
         {

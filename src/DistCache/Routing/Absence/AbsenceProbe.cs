@@ -17,7 +17,7 @@ internal sealed class AbsenceProbe(NodeContext context)
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    /// <summary>Less than <see cref="Interval"/>, so that no round is skipped.</summary>
+    /// <summary>Less than <see cref="Interval"/>, so that only an address which refuses late makes a round skip.</summary>
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(600);
 
     private readonly AbsentMembers _absent = context.Routing.Absent;
