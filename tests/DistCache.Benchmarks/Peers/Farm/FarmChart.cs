@@ -19,7 +19,7 @@ internal static class FarmChart
     [
         ("even, `Strict`", "9 reads to 1 write, TLS on both sides", "#0072B2"),
         ("even", "9 reads to 1 write, clear text", "#56B4E9"),
-        ("sessions", "sessions, clear text", "#E69F00"),
+        ("typical", "the typical cache, clear text", "#E69F00"),
     ];
 
     public static void Draw(Arguments arguments)
