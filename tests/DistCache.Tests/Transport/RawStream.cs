@@ -65,11 +65,14 @@ internal sealed class RawStream : IDisposable
             hasSecret
         );
 
+    /// <summary>
+    /// The HTTP client sends the bytes without a flush. A flush would come after the node may have answered bad bytes by ending the
+    /// connection, and would then throw.
+    /// </summary>
     public async Task WriteAsync(params byte[] bytes)
     {
         var stream = await _content.OpenAsync(CancellationToken.None).WaitAsync(TestNode.Patience);
         await stream.WriteAsync(bytes);
-        await stream.FlushAsync();
     }
 
     /// <summary>Ends the request, as a client does that has no more to say.</summary>
