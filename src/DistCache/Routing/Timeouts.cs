@@ -110,6 +110,12 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// <summary>An owner that answers no ping within this time is stalled.</summary>
     public TimeSpan Stall => Suspension / 10;
 
+    /// <summary>
+    /// How long an unanswered ping justifies a suspension, unless the owner asks for a lease. A write that has waited for a primary goes on
+    /// to a replica, which must not need a ping of its own to pass the same primary over.
+    /// </summary>
+    public TimeSpan StallMemory => Suspension / 2;
+
     /// <summary>A suspended owner gets no lease for this long.</summary>
     public TimeSpan Suspension => Longer(Operation, ShortestSuspension);
 

@@ -50,6 +50,38 @@ public sealed class StallScenarios : IDisposable
         Assert.That(Await(running[^1].WriteAsync(Key, 3), Second / 100), Is.True);
     }
 
+    /// <summary>A write that has waited for the primary goes on to the replica, and must not wait there for the same stall again.</summary>
+    [Test]
+    public void Write_SoonAfterAnotherNodeHasPassedTheOwnerOver_NeedsNoSecondPing()
+    {
+        Start();
+        Replica.Pause();
+        Assert.That(Await(CacheOf(Primary).WriteAsync(Key, 2), LongestWait), Is.True);
+        _cluster.Simulation.Run(LongestWait);
+
+        var key = Enumerable
+            .Range(0, 100)
+            .Select(static i => $"key{i}")
+            .First(key => _cluster.OwnersOf(key, Other).SequenceEqual([Other, Replica]));
+        Assert.That(Await(CacheOf(Other).WriteAsync(key, 1), LongestWait / 4), Is.True);
+    }
+
+    [Test]
+    public void Owner_ThatRunsOnlyForAMoment_StaysPassedOver()
+    {
+        Start();
+        Replica.Pause();
+        Assert.That(Await(CacheOf(Primary).WriteAsync(Key, 2), LongestWait), Is.True);
+        _cluster.Simulation.Run(LongestWait / 4);
+
+        Replica.Resume();
+        _cluster.Simulation.Run(TimeSpan.FromTicks(1));
+        Replica.Pause();
+        _cluster.Simulation.Run(Second / 100);
+
+        Assert.That(Await(CacheOf(Primary).WriteAsync(Key, 3), Second / 100), Is.True);
+    }
+
     [Test]
     public void Increment_WhileTheReplicaIsPaused_GoesOn()
     {

@@ -101,7 +101,7 @@ internal sealed class LeaseArbiter(RoutingManager routingManager, PeerClient pee
             {
                 lock (_lock)
                 {
-                    owner.StalledUntil = time.After(timeouts.Stall);
+                    owner.StalledUntil = time.After(timeouts.StallMemory);
                 }
             }
         }

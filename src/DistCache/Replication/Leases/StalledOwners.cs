@@ -15,7 +15,7 @@ namespace DistCache.Replication;
 /// it.</item>
 /// <item>When both have agreed, the owner has no <see cref="OwnerLease"/>. All waits end, and a coordinator leaves hints and uses a
 /// temporary replica. A write needs as many copies as before.</item>
-/// <item>When the owner answers a ping again, writes wait for it as usual.</item>
+/// <item>When the owner answers two pings in a row, writes wait for it as usual.</item>
 /// <item>The suspension is renewed until the owner has got this node's hints. Then it runs out.</item>
 /// </list>
 /// </summary>
@@ -147,7 +147,7 @@ internal sealed class StalledOwners(
             Metrics.OwnerPassedOver(member.Name.ToString());
             watch.PassOver(until);
             while (
-                await ownArbiter.IsStalledAsync(member, _timeouts.Stall).ConfigureAwait(false)
+                await IsStillStalledAsync(member).ConfigureAwait(false)
                 && await SuspendAsync(owner, routing, isRenewal: true).ConfigureAwait(false) is { } next
             )
             {
@@ -161,6 +161,11 @@ internal sealed class StalledOwners(
 
         await KeepSuspendedAsync(owner, watch, routing).ConfigureAwait(false);
     }
+
+    /// <summary>A starved process runs in bursts. It answers the ping that waits when a burst begins, but not the next ping.</summary>
+    private async Task<bool> IsStillStalledAsync(Member member) =>
+        await ownArbiter.IsStalledAsync(member, _timeouts.Stall).ConfigureAwait(false)
+        || await ownArbiter.IsStalledAsync(member, _timeouts.Stall).ConfigureAwait(false);
 
     /// <summary>Renews the suspension while the owner lacks writes. If the owner stalls again, that examination takes over.</summary>
     private async Task KeepSuspendedAsync(int owner, OwnerWatch watch, RoutingSnapshot routing)

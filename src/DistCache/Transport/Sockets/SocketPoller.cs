@@ -14,11 +14,17 @@ namespace DistCache.Transport;
 /// </summary>
 internal sealed class SocketPoller : IDisposable
 {
-    /// <summary>How often the thread checks, while it has work, that the thread pool still runs.</summary>
-    private const int CheckIntervalMilliseconds = 25;
+    /// <summary>
+    /// How often the thread checks, while it has work, that the thread pool still runs. Until a check is late, a starved node renews leases
+    /// that other nodes' writes must wait out. So this interval and <see cref="LateMilliseconds"/> add to their wait.
+    /// </summary>
+    private const int CheckIntervalMilliseconds = 10;
 
     /// <summary>The thread rests if the thread pool has not run the check within this time.</summary>
-    private const int LateMilliseconds = 30;
+    private const int LateMilliseconds = 10;
+
+    /// <summary>A check that takes this long is repeated once before the thread goes on.</summary>
+    private const int SlowMilliseconds = 15;
 
     /// <summary>A check that takes this long shows starvation, and not only a busy machine.</summary>
     private const int StarvedMilliseconds = 80;
@@ -141,19 +147,41 @@ internal sealed class SocketPoller : IDisposable
         var now = Environment.TickCount64;
         if (_hasPoolRun.IsSet && (now - _checkedAt >= CheckIntervalMilliseconds || now < _starvedUntil))
         {
-            _checkedAt = now;
-            _hasPoolRun.Reset();
-            _check.Queue();
+            BeginCheck();
         }
 
-        if (_isDisposed || (now >= _starvedUntil && (_hasPoolRun.IsSet || now - _checkedAt < LateMilliseconds)))
+        if (now >= _starvedUntil && (_hasPoolRun.IsSet || now - _checkedAt < LateMilliseconds))
         {
             return false;
         }
 
-        Guard.TryRun(static turn => turn.Wait(), _hasPoolRun);
-        now = Environment.TickCount64;
-        _starvedUntil = now - _checkedAt >= StarvedMilliseconds ? now + StarvationMemoryMilliseconds : _starvedUntil;
+        // A write that is read now needs a turn of its own. If that turn is slow too, an answer to a ping would only restart the peers' wait.
+        if (WaitForCheck() >= SlowMilliseconds)
+        {
+            BeginCheck();
+            WaitForCheck();
+        }
+
         return true;
+    }
+
+    private void BeginCheck()
+    {
+        _checkedAt = Environment.TickCount64;
+        _hasPoolRun.Reset();
+        _check.Queue();
+    }
+
+    /// <summary>Returns how many milliseconds the thread pool has taken to run the check.</summary>
+    private long WaitForCheck()
+    {
+        if (!_isDisposed)
+        {
+            Guard.TryRun(static turn => turn.Wait(), _hasPoolRun);
+        }
+
+        var now = Environment.TickCount64;
+        _starvedUntil = now - _checkedAt >= StarvedMilliseconds ? now + StarvationMemoryMilliseconds : _starvedUntil;
+        return now - _checkedAt;
     }
 }
