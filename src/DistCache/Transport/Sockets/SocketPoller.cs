@@ -155,7 +155,7 @@ internal sealed class SocketPoller : IDisposable
             return false;
         }
 
-        // A write that is read now needs a turn of its own. If that turn is slow too, an answer to a ping would only restart the peers' wait.
+        // A write that is read now needs a turn of its own. If that is slow too, answering a ping would only restart the peers' wait.
         if (WaitForCheck() >= SlowMilliseconds)
         {
             BeginCheck();
