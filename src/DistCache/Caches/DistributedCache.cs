@@ -54,6 +54,9 @@ internal sealed class DistributedCache(NodeContext context, DataPath data, IEntr
         return _writes.InFlight.EndOf(bytes) is { } write ? GetAfterAsync(write, bytes.ToArray(), token) : GetAsync(bytes, token);
     }
 
+    /// <summary>A get that does not renew a sliding expiration.</summary>
+    public Task<byte[]?> PeekAsync(string key) => GetJudgedAsync(Encode(key), ReadMode.Get with { IsUse = false }, CancellationToken.None);
+
     public bool TryGet(string key, IBufferWriter<byte> destination)
     {
         ArgumentNullException.ThrowIfNull(destination);
@@ -212,18 +215,18 @@ internal sealed class DistributedCache(NodeContext context, DataPath data, IEntr
     {
         var isAnswered = _reader.TryGetHere(key, out var slot, out var value);
         var isHit = isAnswered && value is not null;
-        if (!isHit && CertainRead.RefusesDoubtfulMiss)
+        if (!isHit && CertainRead.OnDoubt != DoubtfulMiss.Accept)
         {
-            return GetUndoubtedAsync(key.ToArray(), token);
+            return GetJudgedAsync(key.ToArray(), ReadMode.Get, token);
         }
 
         return isAnswered ? Task.FromResult(value) : ToArrayAsync(_reads.ReadAsync(key, slot, renew: true, withValue: true, token));
     }
 
     /// <summary>Reads through the engine's entrance, where <see cref="ReadJudge"/> decides what a miss proves.</summary>
-    private async Task<byte[]?> GetUndoubtedAsync(byte[] key, CancellationToken token)
+    private async Task<byte[]?> GetJudgedAsync(byte[] key, ReadMode mode, CancellationToken token)
     {
-        var read = await entries.ReadAsync(key, ReadMode.Get, token).ConfigureAwait(false);
+        var read = await entries.ReadAsync(key, mode, token).ConfigureAwait(false);
         entries.ReadFailures.Apply(read.Failure);
         return read.IsHit ? read.Value.ToArray() : null;
     }

@@ -41,6 +41,16 @@ internal sealed class InstrumentedCache(
     public async Task<byte[]?> GetUnrecordedAsync(string key, CancellationToken token) =>
         await gate.WaitToReadAsync(token).ConfigureAwait(false) ? await inner.GetAsync(FullKey(key), token).ConfigureAwait(false) : null;
 
+    /// <inheritdoc cref="DistributedCache.PeekAsync"/>
+    public async Task<byte[]?> PeekAsync(string key)
+    {
+        key = FullKey(key);
+        using var operation = _observer.Observe(Operation.Get, key);
+        var value = await inner.PeekAsync(key).ConfigureAwait(false);
+        operation?.Found(value);
+        return value;
+    }
+
     public byte[]? Get(string key)
     {
         key = FullKey(key);

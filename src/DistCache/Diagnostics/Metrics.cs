@@ -68,6 +68,14 @@ internal static class Metrics
         "Stalls of another member during which this node's calls went on without that member, by member."
     );
 
+    private static readonly Counter<long> DroppedSessionSaves = Meter.CreateCounter<long>(
+        "distcache.sessions.saves.dropped",
+        "{save}",
+        "Saves whose values were not stored, because another request had cleared the session."
+    );
+
+    public static void SessionSaveDropped() => Count(DroppedSessionSaves, 1);
+
     public static void OwnerPassedOver(string member) => Count(Stalls, 1, Tag("peer", member));
 
     public static void ReplicaRefused(string reason) => Count(RefusedReplicas, 1, Reason(reason));

@@ -42,10 +42,14 @@ internal sealed class NearCopies(
     /// <summary>This node stops, and learns of no more writes.</summary>
     public bool IsClosed => _isClosed;
 
-    /// <summary>Reads a near copy. A miss if there is none, or if it may be out of date.</summary>
+    /// <summary>
+    /// Reads a near copy. A miss if there is none, or if it may be out of date. A use renews the near copy, so the caller must report it to
+    /// the owners.
+    /// </summary>
     public LookupOutcome Read(
         ReadOnlySpan<byte> key,
         Slot slot,
+        bool isUse,
         Span<byte> destination,
         out EntryInfo info,
         out int valueLength,
@@ -69,7 +73,7 @@ internal sealed class NearCopies(
         ticket = TicketOf(key, primary, term.Generation);
         Span<byte> numbered = stackalloc byte[key.Length + NumberBytes];
         Number(key, ticket.Generation, ticket.BucketStamp, numbered);
-        return store.Read(numbered, destination, renew: true, out info, out valueLength, veto);
+        return store.Read(numbered, destination, renew: isUse, out info, out valueLength, veto);
     }
 
     /// <summary>Called before a read is sent to the primary. Any later write invalidates the ticket.</summary>

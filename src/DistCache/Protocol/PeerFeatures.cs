@@ -62,4 +62,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node's port serves the lean carrier. The transport adds this feature by itself.</summary>
     LeanCarrier = 262_144,
+
+    /// <summary>The node's ticket store records the first use of a new cookie.</summary>
+    TicketUses = 524_288,
 }

@@ -15,6 +15,15 @@ internal static class ReleasedNode
 
     private const string PlainProgram = "await DistCache.ClusterTests.NodeHost.RunAsync(DistCache.ClusterTests.NodeHost.Build(args[1..]));";
 
+    private const string FarmProgram = $$"""
+        if (args[0] == "{{FarmNode.Role}}")
+        {
+            await NodeHost.RunAsync(VisitorNode.Map(VisitorNode.CreateBuilder(args[1..]).Build()));
+            return;
+        }
+
+        """;
+
     private const string ProjectText = """
         <Project Sdk="Microsoft.NET.Sdk">
           <PropertyGroup>
@@ -78,6 +87,11 @@ internal static class ReleasedNode
                 [.. of02, nameof(CoordinationCommands), nameof(TermReporter)]
             ),
         };
+        if (release == "0.4")
+        {
+            node = (node.Program.Replace("var host = ", $"{FarmProgram}var host = "), [.. node.Additions, nameof(VisitorNode)]);
+        }
+
         List<string> paths =
         [
             .. Directory.GetFiles(Path.Combine(Tests, "Node"), "*.cs"),

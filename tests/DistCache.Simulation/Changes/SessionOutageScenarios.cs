@@ -17,6 +17,7 @@ internal sealed class SessionOutageScenarios
     private SimulatedNode _caller = null!;
     private SimulatedNode[] _owners = null!;
     private bool _isDecorated;
+    private TimeSpan _idleTimeout;
 
     [TearDown]
     public void DisposeCluster() => _cluster.Dispose();
@@ -53,6 +54,54 @@ internal sealed class SessionOutageScenarios
     }
 
     [Test]
+    public void Clear_BecauseTheSessionLooksEmpty_FailsAndKeepsTheSession([Values] bool isClient, [Values] bool isDecorated)
+    {
+        Form(servers: 3, isClient, isDecorated);
+        Array.ForEach(_owners, static owner => owner.Pause());
+        _cluster.Simulation.Run(Outage);
+        var session = Open(_caller, Key, isNew: false);
+        Assert.That(session.GetString("cart"), Is.Null);
+
+        Assert.That(session.Clear, Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("call Clear before reading"));
+
+        Await(session.CommitAsync());
+        Return();
+        Assert.That(Request(static _ => { }), Is.EqualTo(["cart"]));
+    }
+
+    [Test]
+    public void Clear_OfARequestThatBeganInTheOutage_AppliesWhenTheOwnersAreBack()
+    {
+        Form(servers: 3, isClient: false, isDecorated: false);
+        Array.ForEach(_owners, static owner => owner.Pause());
+        _cluster.Simulation.Run(Outage);
+        var session = Open(_caller, Key, isNew: false);
+        Return();
+
+        session.Clear();
+        Await(session.CommitAsync());
+
+        Assert.That(Request(static _ => { }), Is.Empty);
+    }
+
+    /// <summary>The read before a request must not renew the near copy, or the renewal after it would seem needless.</summary>
+    [Test]
+    public void Session_ThatIsReadOnlyFromNearCopies_StaysAliveAtItsOwners()
+    {
+        Form(servers: 3, isClient: false, isDecorated: false, hasNearCopies: true);
+        _idleTimeout = TimeSpan.FromSeconds(20);
+        Request(static session => session.SetString("seen", "1"));
+
+        for (var i = 0; i < 1_000; i++)
+        {
+            Assert.That(Request(static _ => { }), Has.Length.EqualTo(2), $"request {i}");
+            _cluster.Simulation.Run(TimeSpan.FromMilliseconds(50));
+        }
+
+        Assert.That(Open(_owners[0], Key, isNew: false).Keys.Count(), Is.EqualTo(2));
+    }
+
+    [Test]
     public void Save_AfterTheOwnersHaveCrashed_BeginsANewSession()
     {
         Form(servers: 3, isClient: false, isDecorated: false);
@@ -79,9 +128,10 @@ internal sealed class SessionOutageScenarios
         Assert.That(Request(static _ => { }), Is.EquivalentTo(oneClears ? Array.Empty<string>() : ["cart", "a", "b"]));
     }
 
-    private void Form(int servers, bool isClient, bool isDecorated)
+    private void Form(int servers, bool isClient, bool isDecorated, bool hasNearCopies = false)
     {
-        (_cluster, _isDecorated) = (new CacheCluster(servers, clients: isClient ? 1 : 0).Form(), isDecorated);
+        _cluster = new CacheCluster(servers, hasNearCopies: hasNearCopies, clients: isClient ? 1 : 0).Form();
+        (_isDecorated, _idleTimeout) = (isDecorated, TimeSpan.FromMinutes(20));
         _owners = _cluster.OwnersOf(Key, _cluster.Nodes[0]);
         _caller = _cluster.Nodes.Except(_owners).Last();
         Request(static session => session.SetString("cart", "full"), isNew: true);
@@ -108,12 +158,11 @@ internal sealed class SessionOutageScenarios
         var store = new SessionStore(
             process.Caches.Strict,
             _isDecorated ? null : process.Caches.Items,
-            hidesReadFailures: false,
             process.Engine.Seams.Time,
             NullLoggerFactory.Instance,
             NullLogger.Instance
         );
-        var session = store.Create(key, TimeSpan.FromMinutes(20), Timeout.InfiniteTimeSpan, static () => true, isNew);
+        var session = store.Create(key, _idleTimeout, Timeout.InfiniteTimeSpan, static () => true, isNew);
         Await(session.LoadAsync());
         return session;
     }

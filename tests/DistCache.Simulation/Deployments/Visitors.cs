@@ -34,7 +34,7 @@ internal sealed class Visitors
     /// <summary>Reads as the save of a session does, which must not take a doubtful miss for an absent entry.</summary>
     public static async Task<int?> ReadSessionAsync(Instance instance, string key)
     {
-        using var certain = CertainRead.Begin(refusesDoubtfulMiss: true);
+        using var certain = CertainRead.Begin(DoubtfulMiss.Refuse);
         return await ReadSignInAsync(instance, key);
     }
 

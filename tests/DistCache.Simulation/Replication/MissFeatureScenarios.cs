@@ -186,7 +186,6 @@ internal sealed class MissFeatureScenarios
         var store = new SessionStore(
             node.Caches.Strict,
             node.Caches.Items,
-            hidesReadFailures: false,
             node.Engine.Seams.Time,
             NullLoggerFactory.Instance,
             NullLogger.Instance

@@ -29,8 +29,8 @@ internal sealed class EmittedMetricsTests
         listener.InstrumentPublished = (instrument, _) =>
         {
             // The tests of DistCache.Redis cover the instruments of the Redis port, and TierMetricsTests those of the disk tier.
-            // ClusterSingletonTests covers the singletons, and StrictServerTests the lost majority.
-            var isCovered = instrument.Name.Split('.') is [_, "redis" or "tier" or "singleton" or "majority", ..];
+            // ClusterSingletonTests covers the singletons, StrictServerTests the lost majority, and SessionRuleTests the sessions.
+            var isCovered = instrument.Name.Split('.') is [_, "redis" or "tier" or "singleton" or "majority" or "sessions", ..];
             if (instrument.Meter.Name == Metrics.MeterName && !isCovered && silent.TryAdd(instrument.Name, true))
             {
                 listener.EnableMeasurementEvents(instrument);

@@ -17,7 +17,7 @@ public sealed class ReadJudgeTests : IDisposable
     [Test]
     public void Miss_WhileNothingIsAwaited_IsAMissForEveryCaller()
     {
-        using var certain = CertainRead.Begin(refusesDoubtfulMiss: true);
+        using var certain = CertainRead.Begin(DoubtfulMiss.Refuse);
 
         Assert.That(Decide(ReadStatus.Miss, isForChange: true).Verdict, Is.EqualTo(ReadVerdict.Miss));
     }
@@ -51,7 +51,7 @@ public sealed class ReadJudgeTests : IDisposable
     [Test]
     public void ReadBeforeAnOverwrite_ThatTheOwnerDoubts_FailsUnlessSomethingIsFound()
     {
-        using var certain = CertainRead.Begin(refusesDoubtfulMiss: true);
+        using var certain = CertainRead.Begin(DoubtfulMiss.Refuse);
 
         Assert.That(Decide(ReadStatus.Miss, isDoubtedByOwner: true).Failure, Is.Not.Null);
         Assert.That(Decide(ReadStatus.Removed, isDoubtedByOwner: true).Verdict, Is.EqualTo(ReadVerdict.Miss));

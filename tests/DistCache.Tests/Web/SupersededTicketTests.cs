@@ -1,7 +1,7 @@
-using System.Collections.Concurrent;
+using System.Security.Claims;
 using Microsoft.AspNetCore.Authentication;
-using Microsoft.AspNetCore.Authentication.Cookies;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Web;
@@ -49,12 +49,40 @@ internal sealed class SupersededTicketTests
         Assert.That(await GetAsync(_browser, "/me"), Is.EqualTo("Ada"));
     }
 
+    /// <summary>The error page has a cookie handler of its own, which reads the request's cookie again.</summary>
+    [Test]
+    public async Task ErrorPage_ThatSignsInAgain_KeepsTheNewSignIn([Values] bool isPlain, [Values("theme", "amr")] string type)
+    {
+        await using var app = await Site.StartAsync(
+            services => SignInPages.AddCookie(PlainTicketStore.AddEither(services, isPlain)),
+            app =>
+            {
+                app.UseExceptionHandler("/error", createScopeForErrors: true);
+                SignInPages.Map(app);
+                app.MapGet("/error", static (HttpContext context) => context.SignInAsync(context.User));
+                app.MapGet("/has", (ClaimsPrincipal user) => $"{user.HasClaim(type, "new")}");
+                app.MapGet("/change", async context =>
+                {
+                    await context.SignInAsync(new(new ClaimsIdentity([.. context.User.Claims, new(type, "new")], "test")));
+                    throw new InvalidOperationException("The endpoint has failed.");
+                });
+            }
+        );
+        await SignInAsync(isPlain);
+        await _browser.GetAsync(app, "/in/Ada");
+
+        Assert.That(await _browser.GetAsync(app, "/change"), Is.EqualTo("500"));
+
+        Assert.That(await _browser.GetAsync(app, "/has"), Is.EqualTo("True"));
+    }
+
     [Test]
     public async Task OldCookie_WhateverItIsUsedFor_EndsAfterThirtySeconds([Values("/me", "/refresh/new", "/in/Ada")] string use)
     {
         await SignInAsync();
         _clock.Now += TimeSpan.FromMinutes(40);
         await GetAsync(_browser, "/in/Ada");
+        await GetAsync(_browser, "/me");
         _clock.Now += TimeSpan.FromSeconds(29);
         using var user = _old.Copy();
 
@@ -159,9 +187,7 @@ internal sealed class SupersededTicketTests
             services =>
             {
                 SignInPages.AddCookie(services.AddSingleton<TimeProvider>(_clock));
-                _ = isPlain
-                    ? services.Configure<CookieAuthenticationOptions>("Cookies", static options => options.SessionStore = new PlainStore())
-                    : services.AddDistCacheTicketStore();
+                PlainTicketStore.AddEither(services, isPlain);
             },
             app =>
             {
@@ -180,23 +206,4 @@ internal sealed class SupersededTicketTests
     private Task<string> GetAsync(Browser browser, string path) => browser.GetAsync(_app, path);
 
     private async Task<(string Old, string New)> UsersAsync() => (await GetAsync(_old, "/me"), await GetAsync(_browser, "/me"));
-
-    /// <summary>The control: a store that keeps the key at a new sign-in, as the cookie handler expects.</summary>
-    private sealed class PlainStore : ITicketStore
-    {
-        private readonly ConcurrentDictionary<string, AuthenticationTicket> _tickets = new();
-
-        public async Task<string> StoreAsync(AuthenticationTicket ticket)
-        {
-            var key = $"{Guid.NewGuid()}";
-            await RenewAsync(key, ticket);
-            return key;
-        }
-
-        public Task RenewAsync(string key, AuthenticationTicket ticket) => Task.FromResult(_tickets[key] = ticket.Clone());
-
-        public Task<AuthenticationTicket?> RetrieveAsync(string key) => Task.FromResult(_tickets.GetValueOrDefault(key)?.Clone());
-
-        public Task RemoveAsync(string key) => Task.FromResult(_tickets.TryRemove(key, out _));
-    }
 }

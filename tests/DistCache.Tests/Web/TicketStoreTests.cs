@@ -85,11 +85,11 @@ internal sealed class TicketStoreTests
         Assert.That(await GetAsync("/me", copy), Is.EqualTo("guest"));
     }
 
-    /// <summary>The store asks for the user's id when it compares the tickets, and again when it adds the new ticket.</summary>
+    /// <summary>The store asks for the user's id after it has read the old ticket, and before it adds the new one.</summary>
     [Test]
-    public async Task NewKey_WhileAllSignInsAreEnded_DoesNotOutliveThem([Values(1, 2)] int endsAtCall)
+    public async Task NewKey_WhileAllSignInsAreEnded_DoesNotOutliveThem([Values("/claim/amr/mfa", "/become/Bob")] string path)
     {
-        var (signIns, calls) = (default(DistCacheSignIns), 0);
+        var signIns = default(DistCacheSignIns);
         await using var app = await Site.StartAsync(
             services => SignInPages.AddCookie(services.AddDistCacheTicketStore("Cookies", UserIdOf)),
             static app => SignInPages.Map(app)
@@ -97,17 +97,13 @@ internal sealed class TicketStoreTests
         await _browser.GetAsync(app, "/in/Ada");
         signIns = app.Services.GetRequiredService<DistCacheSignIns>();
 
-        await _browser.GetAsync(app, "/claim/amr/mfa");
+        await _browser.GetAsync(app, path);
 
         Assert.That(await _browser.GetAsync(app, "/me"), Is.EqualTo("guest"));
 
         string UserIdOf(ClaimsPrincipal user)
         {
-            if (signIns is not null && ++calls == endsAtCall)
-            {
-                signIns.EndAllAsync("Ada").GetAwaiter().GetResult();
-            }
-
+            signIns?.EndAllAsync("Ada").GetAwaiter().GetResult();
             return user.Identity!.Name!;
         }
     }

@@ -45,7 +45,7 @@ internal static partial class Log
     [LoggerMessage(
         680,
         LogLevel.Warning,
-        "A session was not saved at the end of a request that had failed, or not renewed at the end of a long request. "
+        "A session was not saved at the end of a request that had failed, or its idle time-out was not restarted. "
             + "Check that the members are running and can reach each other. Reported at most once a minute."
     )]
     public static partial void SessionNotSaved(ILogger logger, Exception exception);
@@ -66,7 +66,7 @@ internal static partial class Log
     )]
     public static partial void SessionWritesIgnored(ILogger logger);
 
-    [LoggerMessage(683, LogLevel.Debug, "A request saved nothing, because another request cleared its session after it had read it.")]
+    [LoggerMessage(683, LogLevel.Debug, "A request stored no values, because another request cleared its session after it had read it.")]
     public static partial void SessionChangesDropped(ILogger logger);
 
     [LoggerMessage(
@@ -92,4 +92,13 @@ internal static partial class Log
             + "request tries again. Check that the members are running and can reach each other. Reported at most once a minute."
     )]
     public static partial void TicketNotExtended(ILogger logger, Exception exception);
+
+    [LoggerMessage(
+        688,
+        LogLevel.Warning,
+        "The first use of a new sign-in cookie was not recorded, because the cluster did not take the write. For up to 30 s, a copy of "
+            + "the previous cookie can still get the new one. Check that the members are running and can reach each other. "
+            + "Reported at most once a minute."
+    )]
+    public static partial void TicketUseNotRecorded(ILogger logger, Exception exception);
 }

@@ -9,25 +9,37 @@ internal sealed class CertainRead : IDisposable
 {
     private static readonly AsyncLocal<CertainRead?> Current = new();
 
-    private readonly bool _refusesDoubtfulMiss;
+    private readonly DoubtfulMiss _onDoubt;
+    private readonly CertainRead? _outer;
     private volatile bool _isOver;
+    private volatile bool _hasMetDoubt;
 
-    private CertainRead(bool refusesDoubtfulMiss) => _refusesDoubtfulMiss = refusesDoubtfulMiss;
+    private CertainRead(DoubtfulMiss onDoubt, CertainRead? outer) =>
+        (_onDoubt, _outer) = (outer?._onDoubt > onDoubt ? outer._onDoubt : onDoubt, outer);
 
     /// <summary>
     /// Whether the calling code runs inside such a read. False for work that the read has started and that outlives the read.
     /// </summary>
-    public static bool IsRunning => Current.Value is { _isOver: false };
+    public static bool IsRunning => Running is not null;
 
-    /// <summary>
-    /// The running read also throws instead of a miss while silent members or saved files may hold the entry. Its caller would write a new
-    /// value, which replaces that entry when it returns.
-    /// </summary>
-    public static bool RefusesDoubtfulMiss => Current.Value is { _isOver: false, _refusesDoubtfulMiss: true };
+    /// <summary>What the running read makes of a miss while silent members or saved files may hold the entry.</summary>
+    public static DoubtfulMiss OnDoubt => Running?._onDoubt ?? DoubtfulMiss.Accept;
+
+    /// <summary>With <see cref="DoubtfulMiss.Note"/>: a read has missed an entry that may exist.</summary>
+    public bool HasMetDoubt => _hasMetDoubt;
+
+    private static CertainRead? Running => Current.Value is { _isOver: false } running ? running : null;
 
     /// <summary>Marks the reads of the calling method until the result is disposed.</summary>
-    public static CertainRead Begin(bool refusesDoubtfulMiss = false) =>
-        Current.Value = new CertainRead(refusesDoubtfulMiss || RefusesDoubtfulMiss);
+    public static CertainRead Begin(DoubtfulMiss onDoubt = DoubtfulMiss.Accept) => Current.Value = new CertainRead(onDoubt, Running);
+
+    public static void NoteDoubt()
+    {
+        for (var read = Running; read is not null; read = read._outer)
+        {
+            read._hasMetDoubt = true;
+        }
+    }
 
     public static async ValueTask<T> RunAsync<T>(Func<ValueTask<T>> read)
     {
@@ -36,4 +48,16 @@ internal sealed class CertainRead : IDisposable
     }
 
     public void Dispose() => _isOver = true;
+}
+
+/// <summary>What a <see cref="CertainRead"/> makes of a miss that may prove nothing. An inner read keeps the stricter choice.</summary>
+internal enum DoubtfulMiss
+{
+    Accept,
+
+    /// <summary>The read misses, and its caller learns of the doubt.</summary>
+    Note,
+
+    /// <summary>The read throws. Its caller would write a new value, which replaces the entry when that returns.</summary>
+    Refuse,
 }

@@ -144,7 +144,7 @@ internal sealed class EntryReader(
             return true;
         }
 
-        if (nearCopies.Read(key, slot, [], out var info, out _, out var ticket, _isForPrimary) == LookupOutcome.Miss)
+        if (nearCopies.Read(key, slot, isUse: true, [], out var info, out _, out var ticket, _isForPrimary) == LookupOutcome.Miss)
         {
             return false;
         }
@@ -165,7 +165,7 @@ internal sealed class EntryReader(
             }
 
             mode.Admit?.Invoke(reply.Value.Length);
-            var ticket = mode.UsesNearCopies ? TicketOf(key, slot, reply.Version) : default;
+            var ticket = mode.UsesNearCopies ? TicketOf(key, slot, mode.IsUse, reply.Version) : default;
             return new EntryRead(ReadStatus.Hit, ReadCoordinator.CopyValue(reply), reply.Version, reply.Remaining, ticket)
             {
                 EndsAt = reply.EndsAt,
@@ -277,7 +277,7 @@ internal sealed class EntryReader(
             return outcome;
         }
 
-        outcome = nearCopies.Read(key, slot, destination, out info, out length, out ticket);
+        outcome = nearCopies.Read(key, slot, isUse, destination, out info, out length, out ticket);
         if (isUse && outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
         {
             accesses.UsedNearCopy(key, info);
@@ -317,8 +317,8 @@ internal sealed class EntryReader(
     }
 
     /// <summary>An answer of the owners is certain to be current only while this node has a near copy of it.</summary>
-    private EntryTicket TicketOf(ReadOnlyMemory<byte> key, Slot slot, EntryVersion version) =>
-        nearCopies.Read(key.Span, slot, [], out var info, out _, out var ticket) != LookupOutcome.Miss && info.Version == version
+    private EntryTicket TicketOf(ReadOnlyMemory<byte> key, Slot slot, bool isUse, EntryVersion version) =>
+        nearCopies.Read(key.Span, slot, isUse, [], out var info, out _, out var ticket) != LookupOutcome.Miss && info.Version == version
             ? Complete(ticket, key, version)
             : default;
 

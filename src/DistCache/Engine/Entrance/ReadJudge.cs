@@ -9,7 +9,7 @@ namespace DistCache.Engine;
 /// <list type="bullet">
 /// <item>An ordinary read takes the miss, because a cache may forget.</item>
 /// <item>A read on which an atomic operation depends is unknown until the key's leader confirms the miss.</item>
-/// <item>A read whose caller would overwrite the entry fails: see <see cref="CertainRead.RefusesDoubtfulMiss"/>.</item>
+/// <item>A read whose caller would overwrite the entry fails: see <see cref="DoubtfulMiss.Refuse"/>.</item>
 /// </list>
 /// </summary>
 internal sealed class ReadJudge(RoutingManager routingManager, ReplicationOptions options)
@@ -30,9 +30,18 @@ internal sealed class ReadJudge(RoutingManager routingManager, ReplicationOption
         }
 
         var hasTombstone = read.Status == ReadStatus.Removed;
-        if (CertainRead.RefusesDoubtfulMiss && !hasTombstone && (isDoubtedByOwner || MayReturn(Slot.Of(key))))
+        if (
+            CertainRead.OnDoubt is not DoubtfulMiss.Accept and var onDoubt
+            && !hasTombstone
+            && (isDoubtedByOwner || MayReturn(Slot.Of(key)))
+        )
         {
-            return EntryRead.Unanswered(MayReturnReason);
+            if (onDoubt == DoubtfulMiss.Refuse)
+            {
+                return EntryRead.Unanswered(MayReturnReason);
+            }
+
+            CertainRead.NoteDoubt();
         }
 
         // A client does not track silent owners, so it relies on the server's word.

@@ -86,6 +86,7 @@ internal static class NodeMembership
         | PeerFeatures.Patches
         | PeerFeatures.Commits
         | PeerFeatures.OwnerLeases
+        | PeerFeatures.TicketUses
         | (options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
         | (options.Cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)
         | Quorum.FeaturesOf(options.Replication.WriteAck)

@@ -21,7 +21,7 @@ public static class DistCacheSessionExtensions
     /// </summary>
     /// <remarks>
     /// If the session cannot be read, its first use throws <see cref="DistCacheUnavailableException"/>. If it cannot be saved, the request
-    /// fails. A request saves only what it has changed, and nothing if another request has cleared the session meanwhile. A request
+    /// fails. A request saves only what it has changed, and no values if another request has cleared the session meanwhile. A request
     /// without a session cookie that stores nothing causes no cache operation.
     /// </remarks>
     /// <param name="app">The application, whose services need <c>AddDistCache</c> and <c>AddSession</c>.</param>
@@ -48,17 +48,10 @@ public static class DistCacheSessionExtensions
         var time = services.GetRequiredService<TimeProvider>();
         var cache = CacheOf(services, node);
         var assets = new StaticAssetRequests(services.GetService<EndpointDataSource>());
-        var store = new SessionStore(
-            cache,
-            cache == node.Caches.Strict ? node.Caches.Items : null,
-            node.Options.Replication.OnReadFailure == OnReadFailure.Miss,
-            time,
-            loggers,
-            node.Logger
-        );
+        var store = new SessionStore(cache, cache == node.Caches.Strict ? node.Caches.Items : null, time, loggers, node.Logger);
         return app.Use(next =>
         {
-            var requests = new SessionRequests(next, assets, options.Value.IdleTimeout, time, node.Logger);
+            var requests = new SessionRequests(next, assets, time, node.Logger);
             return new SessionMiddleware(requests.InvokeAsync, loggers, protection, store, options).Invoke;
         });
     }

@@ -1,9 +1,11 @@
 using System.Security.Claims;
 using DistCache.Diagnostics;
+using DistCache.Protocol;
 using DistCache.Web;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.Authentication.Cookies;
 using Microsoft.AspNetCore.DataProtection;
+using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Identity;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -27,7 +29,12 @@ internal static class TicketStoreRegistration
         services.AddDataProtection();
         services.AddSingleton(new StoredScheme(scheme));
         services.TryAddSingleton(static provider => new UserStamps(provider.GetRequiredService<NodeLife>().Use().Items));
-        services.TryAddSingleton(static provider => new DistCacheSignIns(provider.GetRequiredService<UserStamps>()));
+        services.AddHttpContextAccessor();
+        services.TryAddSingleton(static provider => new DistCacheSignIns(
+            provider.GetRequiredService<UserStamps>(),
+            provider.GetRequiredService<IHttpContextAccessor>()
+        ));
+        WatchAuthentication(services);
 
         // This step of AddCookie creates the cookie manager and the format, so it must run first even if AddCookie is called later.
         services.TryAddEnumerable(
@@ -37,6 +44,18 @@ internal static class TicketStoreRegistration
             .AddOptions<CookieAuthenticationOptions>(scheme)
             .PostConfigure<IServiceProvider>((options, provider) => Attach(options, provider, scheme, userIdOf));
         return services.AddHostedService<Checks>();
+    }
+
+    private static void WatchAuthentication(IServiceCollection services)
+    {
+        var present = services
+            .AddAuthenticationCore()
+            .Last(static service => service.ServiceType == typeof(IAuthenticationService) && !service.IsKeyedService);
+        if (present.ImplementationFactory?.Target is not WatchFactory)
+        {
+            var watched = new ServiceDescriptor(typeof(IAuthenticationService), new WatchFactory(present).Create, present.Lifetime);
+            services[services.IndexOf(present)] = watched;
+        }
     }
 
     private static void Attach(
@@ -54,21 +73,47 @@ internal static class TicketStoreRegistration
         }
 
         var caches = provider.GetRequiredService<NodeLife>().Use();
+        var (node, stamps) = (provider.GetRequiredService<Node>().Engine.Context, provider.GetRequiredService<UserStamps>());
+        var (time, logger) = (options.TimeProvider ?? provider.GetRequiredService<TimeProvider>(), caches.Entrance.Logger);
         var protection = options.DataProtectionProvider ?? provider.GetRequiredService<IDataProtectionProvider>();
-        var tickets = new Tickets(
-            caches.Items,
-            provider.GetRequiredService<UserStamps>(),
-            protection.CreateProtector("DistCache.Ticket.v1", scheme),
-            options.TimeProvider ?? provider.GetRequiredService<TimeProvider>(),
-            caches.Entrance.Logger
-        );
         var securityStampType = provider.GetRequiredService<IOptions<IdentityOptions>>().Value.ClaimsIdentity.SecurityStampClaimType;
-        var store = new TicketStore(scheme, tickets, userIdOf ?? TicketStore.DefaultUserIdOf, securityStampType, caches.Entrance.Logger);
-        var cookie = new TicketCookie(store, options.CookieManager, options.TicketDataFormat);
+        var credentials = new Credentials(userIdOf ?? Credentials.DefaultUserIdOf, securityStampType);
+
+        var entries = new TicketEntries(caches.Items, protection.CreateProtector("DistCache.Ticket.v1", scheme), time, logger);
+        var latestKeys = new LatestKeys(caches.Items);
+        var logins = new Logins(entries, latestKeys, stamps, time);
+        var changes = new LoginChanges(
+            scheme,
+            logins,
+            new LoginWriter(logins, entries, latestKeys, stamps, time),
+            credentials,
+            time,
+            logger
+        );
+        var cookie = new TicketCookie(scheme, options, logins, () =>
+            node.PeerClient.AllUnderstand(PeerFeatures.TicketUses, node.Routing.Current)
+        );
+        var store = new TicketStore(scheme, logins, changes, cookie, credentials, time, logger);
         (options.SessionStore, options.CookieManager, options.TicketDataFormat) = (store, cookie, cookie);
     }
 
     private sealed record StoredScheme(string Name);
+
+    /// <summary>Creates the authentication service that was registered, inside an <see cref="AuthenticationWatch"/>.</summary>
+    private sealed class WatchFactory(ServiceDescriptor inner)
+    {
+        private readonly ObjectFactory? _construct = inner.ImplementationType is { } type
+            ? ActivatorUtilities.CreateFactory(type, [])
+            : null;
+
+        public AuthenticationWatch Create(IServiceProvider provider) =>
+            new(
+                (IAuthenticationService)(
+                    _construct?.Invoke(provider, []) ?? inner.ImplementationInstance ?? inner.ImplementationFactory!(provider)
+                ),
+                provider.GetRequiredService<IAuthenticationSchemeProvider>()
+            );
+    }
 
     /// <summary>Stops the start if a scheme is misspelt, because its sign-ins could then not be ended.</summary>
     private sealed class Checks(IEnumerable<StoredScheme> stored, IServiceProvider services) : IHostedService

@@ -33,8 +33,21 @@ internal sealed class PreloadedSession(
     private ClearMark _knownClear;
     private SessionChanges? _changes;
 
-    // When this request last restarted the idle time-out. Null for a new session that is not stored yet.
+    // The stored session as this request has last read or saved it.
+    private SessionRead _stored;
+
+    // False for a new session until its first save. The browser has no cookie yet, so no other request can have it.
+    private bool _isShared = !isNew;
+
+    // The application has looked for a value and found none, and may act on that.
+    private bool _hasFoundNothing;
+
+    // Whether the session was still empty when a Clear was its first use.
+    private Task<bool>? _wasEmptyAtClear;
+
+    // When this request last restarted the idle time-out.
     private long? _renewedAt;
+    private Task _renewalAtFirstUse = Task.CompletedTask;
 
     // The last write has failed and its caller got the exception. Only the application repeats such a write.
     private bool _isFailureReported;
@@ -45,7 +58,24 @@ internal sealed class PreloadedSession(
 
     public string Id => Inner.Id;
 
-    public IEnumerable<string> Keys => Inner.Keys;
+    public IEnumerable<string> Keys
+    {
+        get
+        {
+            _hasFoundNothing = true;
+            return Inner.Keys;
+        }
+    }
+
+    /// <summary>There are changes that no save has stored or failed to store.</summary>
+    public bool NeedsSave => _changes is not null && !_isFailureReported;
+
+    /// <summary>The last save has failed, and its caller got the exception.</summary>
+    public bool HasFailed => _isFailureReported;
+
+    private bool IsUsed => _inner is not null || _wasLoadCalled;
+
+    private bool NeedsRenewal => _isShared && !IsFresh;
 
     private bool IsFresh =>
         _renewedAt is { } at && store.Time.GetElapsedTime(at) is var age && age <= LongestFreshness && age <= idleTimeout / 20;
@@ -60,6 +90,7 @@ internal sealed class PreloadedSession(
                 _loadFailure!.Throw();
             }
 
+            RenewAtFirstUse();
             return _inner ??= new DistributedSession(
                 _entry ??= new SessionEntry(loaded: null),
                 sessionKey,
@@ -88,36 +119,38 @@ internal sealed class PreloadedSession(
     public async Task LoadAsync(CancellationToken cancellationToken = default)
     {
         // The application may have taken a lock since the preload, and relies on seeing what the lock's last holder has stored.
-        if (_inner is null && !isNew && !_wasLoadCalled)
+        if (!IsUsed && !isNew)
         {
             await PreloadAsync().ConfigureAwait(false);
-            _wasLoadCalled = _loadFailure is null;
+            _loadFailure?.Throw();
+            RenewAtFirstUse();
+            _wasLoadCalled = true;
         }
-
-        _loadFailure?.Throw();
     }
 
     /// <summary>Writes the changes. If there are none, restarts the idle time-out, so that a long response can keep its session.</summary>
     public Task CommitAsync(CancellationToken cancellationToken = default) =>
         _changes is not null ? WriteAsync(_changes, cancellationToken)
-        : IsFresh ? Task.CompletedTask
-        : RenewAsync(cancellationToken);
+        : NeedsRenewal ? RenewAsync(cancellationToken)
+        : Task.CompletedTask;
 
-    /// <summary>Writes the changes, if there are any. The visitor's abort of the request does not cancel the write.</summary>
-    public Task SaveAsync() => _isFailureReported || _changes is null ? Task.CompletedTask : WriteAsync(_changes, CancellationToken.None);
-
-    /// <summary>Restarts the idle time-out, unless the visitor certainly has no session.</summary>
-    public async Task RenewAsync(CancellationToken cancellationToken = default)
+    /// <summary>Waits for the renewal that the first use has begun, and renews again if the request has taken long since.</summary>
+    /// <param name="keepsAlive">Whether the request restarts the idle time-out even if it has not used the session.</param>
+    public async Task FinishAsync(bool keepsAlive)
     {
-        if (!isNew || _renewedAt is not null)
+        await _renewalAtFirstUse.ConfigureAwait(false);
+        if (keepsAlive && NeedsRenewal && _loadFailure is null && !_isFailureReported)
         {
-            using var timeout = new TimeLimit(ioTimeout, linked: cancellationToken);
-            await store.Cache.RefreshAsync(sessionKey, timeout.Token).ConfigureAwait(false);
-            _renewedAt = store.Time.GetTimestamp();
+            await RenewAsync(CancellationToken.None).ConfigureAwait(false);
         }
     }
 
-    public bool TryGetValue(string key, [NotNullWhen(true)] out byte[]? value) => Inner.TryGetValue(key, out value);
+    public bool TryGetValue(string key, [NotNullWhen(true)] out byte[]? value)
+    {
+        var isFound = Inner.TryGetValue(key, out value);
+        _hasFoundNothing |= !isFound;
+        return isFound;
+    }
 
     public void Set(string key, byte[] value)
     {
@@ -135,10 +168,69 @@ internal sealed class PreloadedSession(
         }
     }
 
+    /// <exception cref="DistCacheUnavailableException">The request may only clear the session because it looked empty.</exception>
     public void Clear()
     {
-        Inner.Clear();
-        Change().Clear();
+        var isFirstUse = !IsUsed;
+        var (inner, isClearedAlready) = (Inner, _changes is { Clears: true });
+        if (_stored.IsInDoubt && _hasFoundNothing && !isClearedAlready)
+        {
+            throw new DistCacheUnavailableException(
+                "The session was not cleared: it looked empty to this request, but members that are silent or have not loaded their "
+                    + "files may hold it. To sign out in any case, call Clear before reading the session."
+            );
+        }
+
+        inner.Clear();
+        if (!_stored.IsCertainlyEmpty || isClearedAlready)
+        {
+            Change().Clear();
+        }
+        else if (isFirstUse && _isShared)
+        {
+            // UseSession would read the session only now, and clear what other requests have stored since the preload.
+            Change().Clear();
+            _wasEmptyAtClear = IsStillEmptyAsync();
+        }
+        else
+        {
+            _changes?.ForgetValues();
+        }
+    }
+
+    /// <summary>With <c>UseSession</c> the first use reads the session, which restarts its idle time-out.</summary>
+    private void RenewAtFirstUse()
+    {
+        if (!IsUsed && NeedsRenewal)
+        {
+            _renewedAt = store.Time.GetTimestamp();
+            _renewalAtFirstUse = RefreshAsync(CancellationToken.None);
+        }
+    }
+
+    private async Task RenewAsync(CancellationToken cancellationToken)
+    {
+        await RefreshAsync(cancellationToken).ConfigureAwait(false);
+        _renewedAt = store.Time.GetTimestamp();
+    }
+
+    private async Task RefreshAsync(CancellationToken cancellationToken)
+    {
+        using var timeout = new TimeLimit(ioTimeout, linked: cancellationToken);
+        await store.Cache.RefreshAsync(sessionKey, timeout.Token).ConfigureAwait(false);
+    }
+
+    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "The Clear then applies, or its save fails.")]
+    private async Task<bool> IsStillEmptyAsync()
+    {
+        try
+        {
+            return (await store.ReadAsync(sessionKey, ioTimeout).ConfigureAwait(false)).IsCertainlyEmpty;
+        }
+        catch (Exception)
+        {
+            return false;
+        }
     }
 
     private SessionChanges Change()
@@ -155,7 +247,7 @@ internal sealed class PreloadedSession(
         {
             try
             {
-                Accept(store.Read(sessionKey));
+                Accept(store.Read(sessionKey, ioTimeout));
             }
             catch (Exception exception)
             {
@@ -166,43 +258,52 @@ internal sealed class PreloadedSession(
         return _loadFailure is null;
     }
 
-    private void Accept(byte[]? loaded) =>
-        (_entry, _loadFailure, _knownClear, _renewedAt) = (new(loaded), null, ClearMark.Of(loaded), store.Time.GetTimestamp());
+    private void Accept(SessionRead read)
+    {
+        (_entry, _loadFailure, _knownClear, _stored) = (new(read.Value), null, ClearMark.Of(read.Value), read);
+
+        // A session that does not exist needs no renewal.
+        _renewedAt = read.HasRenewed || read.Value is null ? store.Time.GetTimestamp() : _renewedAt;
+    }
 
     private async Task WriteAsync(SessionChanges changes, CancellationToken cancellationToken)
     {
         try
         {
+            if (Interlocked.Exchange(ref _wasEmptyAtClear, null) is { } wasEmpty && await wasEmpty.ConfigureAwait(false))
+            {
+                changes.WithdrawClear();
+            }
+
             // This only formats the values as the request sees them.
             await Inner.CommitAsync(cancellationToken).ConfigureAwait(false);
-            var options = new DistributedCacheEntryOptions { SlidingExpiration = idleTimeout };
             using var timeout = new TimeLimit(ioTimeout, linked: cancellationToken);
-            if (!isNew || _renewedAt is not null)
-            {
-                if (await store.MergeAsync(sessionKey, changes, _entry!.Value, options, timeout.Token).ConfigureAwait(false))
-                {
-                    _knownClear = changes.Mark;
-                }
-                else
-                {
-                    Log.SessionChangesDropped(store.Logger);
-                }
-
-                _renewedAt = store.Time.GetTimestamp();
-            }
-            else if (_entry!.Value is { } first)
-            {
-                // The browser has no cookie yet, so no other request can have this session.
-                await store.Cache.SetAsync(sessionKey, first, options, timeout.Token).ConfigureAwait(false);
-                _renewedAt = store.Time.GetTimestamp();
-            }
-
-            _changes = null;
+            var saved = await StoreAsync(changes, timeout.Token).ConfigureAwait(false);
+            (_stored, _knownClear) = (new SessionRead(saved, IsInDoubt: false, HasRenewed: true), changes.MarkAfter(saved));
+            (_changes, _isShared, _isFailureReported, _renewedAt) = (null, true, false, store.Time.GetTimestamp());
         }
         catch (Exception) when (!cancellationToken.IsCancellationRequested)
         {
             _isFailureReported = true;
             throw;
         }
+
+        if (changes.AreValuesDropped)
+        {
+            Metrics.SessionSaveDropped();
+            Log.SessionChangesDropped(store.Logger);
+        }
+    }
+
+    private async Task<byte[]> StoreAsync(SessionChanges changes, CancellationToken cancellationToken)
+    {
+        var options = new DistributedCacheEntryOptions { SlidingExpiration = idleTimeout };
+        if (_isShared)
+        {
+            return await store.MergeAsync(sessionKey, changes, _entry!.Value, options, cancellationToken).ConfigureAwait(false);
+        }
+
+        await store.Cache.SetAsync(sessionKey, _entry!.Value!, options, cancellationToken).ConfigureAwait(false);
+        return _entry.Value!;
     }
 }

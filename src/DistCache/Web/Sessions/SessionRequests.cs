@@ -9,22 +9,11 @@ namespace DistCache.Web;
 
 /// <summary>
 /// Runs directly inside ASP.NET Core's <see cref="SessionMiddleware"/>. Loads the session before the rest of the pipeline, and saves it
-/// before the response starts, so that the visitor's next request finds it on any instance.
+/// before the response starts, so that the visitor's next request finds it on any instance. Later middleware may wrap or
+/// remove <see cref="HttpContext.Session"/>. As with <c>UseSession</c>, only the session that the request has then is committed.
 /// </summary>
-internal sealed class SessionRequests(
-    RequestDelegate next,
-    StaticAssetRequests assets,
-    TimeSpan idleTimeout,
-    TimeProvider time,
-    ILogger logger
-)
+internal sealed class SessionRequests(RequestDelegate next, StaticAssetRequests assets, TimeProvider time, ILogger logger)
 {
-    /// <summary>
-    /// The read at the start of a request restarts the idle time-out. A request that has used up more than a twentieth of the time-out,
-    /// such as a WebSocket or an upload, restarts it again at its end.
-    /// </summary>
-    private readonly TimeSpan _longRequest = idleTimeout / 20;
-
     private readonly LogThrottle _unsaved = new(TimeSpan.FromMinutes(1), time);
     private bool _hasReportedSecondMiddleware;
 
@@ -32,7 +21,6 @@ internal sealed class SessionRequests(
     {
         var feature = context.Features.GetRequiredFeature<ISessionFeature>();
         var session = (PreloadedSession)feature.Session;
-        var startedAt = time.GetTimestamp();
         var isAsset = assets.Contains(context);
         if (!session.IsNew && !isAsset)
         {
@@ -40,30 +28,22 @@ internal sealed class SessionRequests(
         }
 
         // These callbacks run in reverse order, so the session is saved after the callbacks of the endpoint, which store TempData.
-        context.Response.OnStarting(static state => ((PreloadedSession)state).SaveAsync(), session);
+        var request = new Request(session, feature);
+        context.Response.OnStarting(static state => ((Request)state).SaveAsync(), request);
         try
         {
             await next(context).ConfigureAwait(false);
-            await session.SaveAsync().ConfigureAwait(false);
+            await request.SaveAsync().ConfigureAwait(false);
         }
         catch
         {
             // As in ASP.NET Core, a request that fails keeps what it has put into the session.
-            await LogFailureAsync(session.SaveAsync).ConfigureAwait(false);
+            await LogFailureAsync(request.SaveAsync).ConfigureAwait(false);
             throw;
         }
         finally
         {
-            // Otherwise SessionMiddleware would repeat a write whose failure has been reported.
-            if (feature.Session == session)
-            {
-                feature.Session = null!;
-            }
-        }
-
-        if (!isAsset && time.GetElapsedTime(startedAt) > _longRequest)
-        {
-            await LogFailureAsync(() => session.RenewAsync()).ConfigureAwait(false);
+            await LogFailureAsync(() => request.EndAsync(keepsAlive: !isAsset)).ConfigureAwait(false);
         }
 
         // A second SessionMiddleware further down has replaced the feature, and has removed it at its end.
@@ -90,6 +70,31 @@ internal sealed class SessionRequests(
             {
                 Log.SessionNotSaved(logger, exception);
             }
+        }
+    }
+
+    private sealed class Request(PreloadedSession session, ISessionFeature feature)
+    {
+        private bool _hasEnded;
+        private ISession? _last;
+
+        /// <summary>A response without a body starts only after the end, when the feature no longer has the session.</summary>
+        private ISession? Current => _hasEnded ? _last : feature.Session;
+
+        /// <summary>The visitor's abort of the request does not cancel the write.</summary>
+        public Task SaveAsync() => session.NeedsSave && Current is { } current ? current.CommitAsync() : Task.CompletedTask;
+
+        public Task EndAsync(bool keepsAlive)
+        {
+            (_last, _hasEnded) = (feature.Session, true);
+
+            // SessionMiddleware commits what is left in the feature. It must not repeat a write whose failure has been reported.
+            if (_last == session || session.HasFailed)
+            {
+                feature.Session = null!;
+            }
+
+            return session.FinishAsync(keepsAlive && _last == session);
         }
     }
 }

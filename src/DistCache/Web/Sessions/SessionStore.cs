@@ -1,3 +1,4 @@
+using DistCache.Caches;
 using DistCache.Engine;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Session;
@@ -12,14 +13,12 @@ namespace DistCache.Web;
 /// </summary>
 /// <param name="cache">The application's cache, with its decorators.</param>
 /// <param name="versioned">The same entries with compare-and-set; null if the application has decorated or replaced its cache.</param>
-/// <param name="hidesReadFailures">The node reports an unanswered read as a miss, unless the read is a <see cref="CertainRead"/>.</param>
 /// <param name="time">The application's clock.</param>
 /// <param name="loggers">The application's loggers.</param>
 /// <param name="logger">The node's logger.</param>
 internal sealed class SessionStore(
     IDistributedCache cache,
     IDistCache? versioned,
-    bool hidesReadFailures,
     TimeProvider time,
     ILoggerFactory loggers,
     ILogger logger
@@ -44,20 +43,28 @@ internal sealed class SessionStore(
         bool isNewSessionKey
     ) => new PreloadedSession(this, sessionKey, idleTimeout, ioTimeout, tryEstablishSession, isNewSessionKey);
 
+    /// <summary>
+    /// Reads a session without restarting its idle time-out, since later middleware may still take the session away from the request. Only
+    /// the node's own cache offers such a read.
+    /// </summary>
     /// <exception cref="TimeoutException">The read took longer than <c>SessionOptions.IOTimeout</c>.</exception>
-    public Task<byte[]?> ReadAsync(string key, TimeSpan timeout)
+    public async Task<SessionRead> ReadAsync(string key, TimeSpan timeout)
     {
-        var read = hidesReadFailures ? ReadCertainlyAsync(key) : cache.GetAsync(key);
+        using var certain = CertainRead.Begin(DoubtfulMiss.Note);
+        var own = versioned is null ? null : cache as InstrumentedCache;
 #pragma warning disable RS0030 // ASP.NET Core measures this time-out in real time, and the simulation has no requests.
-        return read.WaitAsync(timeout);
+        var value = await (own?.PeekAsync(key) ?? cache.GetAsync(key)).WaitAsync(timeout).ConfigureAwait(false);
 #pragma warning restore RS0030
+        return new SessionRead(value, IsInDoubt: value is null && certain.HasMetDoubt, HasRenewed: own is null);
     }
 
-    /// <summary>Blocks the thread, as <c>UseSession</c> does.</summary>
-    public byte[]? Read(string key)
+    /// <summary>Blocks the thread, as <c>UseSession</c> does. A synchronous get cannot tell what its miss proves.</summary>
+    public SessionRead Read(string key, TimeSpan timeout)
     {
         using var certain = CertainRead.Begin();
-        return cache.Get(key);
+        return cache.Get(key) is { } value
+            ? new SessionRead(value, IsInDoubt: false, HasRenewed: true)
+            : ReadAsync(key, timeout).GetAwaiter().GetResult();
     }
 
     /// <summary>Applies the changes of a request to the stored session.</summary>
@@ -66,9 +73,9 @@ internal sealed class SessionStore(
     /// <param name="own">The session as the request sees it.</param>
     /// <param name="options">The idle time-out.</param>
     /// <param name="cancellationToken">Cancels the save, which may still take effect.</param>
-    /// <returns>False if another request has cleared the session, so that the changes were dropped.</returns>
+    /// <returns>The session as it is stored now.</returns>
     /// <exception cref="DistCacheUnavailableException">The cluster did not answer, or silent members may hold the session.</exception>
-    public async Task<bool> MergeAsync(
+    public async Task<byte[]> MergeAsync(
         string key,
         SessionChanges changes,
         byte[]? own,
@@ -78,15 +85,13 @@ internal sealed class SessionStore(
     {
         // A session that is written after a false miss would replace the real one when its owners return. A Clear is meant to do that.
         // A request that began with a false miss can save once the owners are back, and then replaces only the keys that it has set.
-        // If that session has the mark of any Clear, the request saves nothing, because it cannot tell how old the mark is.
-        using var certain = CertainRead.Begin(refusesDoubtfulMiss: !changes.Clears);
-        var isOvertaken = false;
+        // If that session has the mark of any Clear, the request stores no values, because it cannot tell how old the mark is.
+        using var certain = CertainRead.Begin(changes.Clears ? DoubtfulMiss.Note : DoubtfulMiss.Refuse);
         for (var attempt = 0; versioned is not null && attempt < MaximumAttempts; attempt++)
         {
             try
             {
-                await versioned.UpdateBytesAsync(key, Apply, options, cancellationToken).ConfigureAwait(false);
-                return !isOvertaken;
+                return (await versioned.UpdateBytesAsync(key, Apply, options, cancellationToken).ConfigureAwait(false))!;
             }
             catch (DistCacheUnavailableException exception)
             {
@@ -99,23 +104,17 @@ internal sealed class SessionStore(
         }
 
         // Atomic operations are refused in more situations than plain writes, for instance beside a node of release 0.1.
-        var merged = Apply(await cache.GetAsync(key, cancellationToken).ConfigureAwait(false));
-        if (!isOvertaken)
+        var stored = await cache.GetAsync(key, cancellationToken).ConfigureAwait(false);
+        var merged = Apply(stored);
+        if (merged != stored)
         {
             await cache.SetAsync(key, merged, options, cancellationToken).ConfigureAwait(false);
         }
 
-        return !isOvertaken;
+        return merged;
 
-        byte[] Apply(byte[]? stored)
-        {
-            isOvertaken = changes.IsOvertakenBy(stored);
-            return changes.ApplyTo(stored, own);
-        }
+        byte[] Apply(byte[]? stored) => changes.ApplyTo(stored, own, certain.HasMetDoubt);
     }
-
-    private Task<byte[]?> ReadCertainlyAsync(string key) =>
-        CertainRead.RunAsync(() => new ValueTask<byte[]?>(cache.GetAsync(key))).AsTask();
 
     /// <summary>Each session asks for its logger, and the application's factory takes a lock for that.</summary>
     private sealed class OneLogger(ILogger logger) : ILoggerFactory
@@ -126,4 +125,13 @@ internal sealed class SessionStore(
 
         public void Dispose() { }
     }
+}
+
+/// <summary>What the read of a session has found.</summary>
+/// <param name="Value">Null if there is no session.</param>
+/// <param name="IsInDoubt">No session was found, but silent members or saved files may hold it.</param>
+/// <param name="HasRenewed">The read has restarted the idle time-out.</param>
+internal readonly record struct SessionRead(byte[]? Value, bool IsInDoubt, bool HasRenewed)
+{
+    public bool IsCertainlyEmpty => !IsInDoubt && !SessionChanges.HasValues(Value);
 }

@@ -1,4 +1,5 @@
 using DistCache.Web;
+using Microsoft.AspNetCore.Http;
 
 namespace DistCache;
 
@@ -6,8 +7,9 @@ namespace DistCache;
 public sealed class DistCacheSignIns
 {
     private readonly UserStamps _stamps;
+    private readonly IHttpContextAccessor _requests;
 
-    internal DistCacheSignIns(UserStamps stamps) => _stamps = stamps;
+    internal DistCacheSignIns(UserStamps stamps, IHttpContextAccessor requests) => (_stamps, _requests) = (stamps, requests);
 
     /// <summary>
     /// Signs a user out in all browsers, on all instances, and in all schemes that keep their tickets in the cache. Requests and WebSockets
@@ -23,6 +25,9 @@ public sealed class DistCacheSignIns
     public Task<bool> EndAllAsync(string userId, CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrEmpty(userId);
+
+        // This request may sign its user in again. Other running requests may not: they would only repeat the claims that have ended.
+        RequestNotes.Find(_requests.HttpContext)?.AddEndedUser(userId);
         return _stamps.RemoveAsync(userId, cancellationToken);
     }
 }

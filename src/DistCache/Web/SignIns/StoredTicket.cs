@@ -8,6 +8,7 @@ namespace DistCache.Web;
 /// it for an ended sign-in and cannot renew it. Strings are as <see cref="BinaryWriter"/> writes them.
 /// <code>
 /// ordinary:   stamp (16 bytes) | user id | ticket
+/// unused:     stamp (16 bytes) | user id | ticket | 0xFF
 /// superseded: 16 zero bytes | user id (not empty) | stamp | end (8 bytes, Unix milliseconds) | count (1 byte) | successors' keys | ticket
 /// </code>
 /// </summary>
@@ -18,11 +19,27 @@ namespace DistCache.Web;
 /// <param name="Content">The ticket in ASP.NET Core's format.</param>
 internal sealed record StoredTicket(string Key, CacheVersion Version, string UserId, byte[] Stamp, byte[] Content)
 {
+    /// <summary>ASP.NET Core's format ends with UTF-8 or a zero, so never with this byte. Its reader ignores what follows.</summary>
+    private const byte UnusedMark = 0xFF;
+
+    /// <summary>The format of a superseded ticket needs a user id. No stamp belongs to this one.</summary>
+    private const string NoUser = "-";
+
     /// <summary>When the ticket ends because its user has signed in again; null for an ordinary ticket.</summary>
     public DateTimeOffset? GraceEnd { get; init; }
 
-    /// <summary>The keys of the tickets that have superseded this one. Parallel requests add one each.</summary>
+    /// <summary>The key of the ticket that has superseded this one. In release 0.4 parallel requests add one key each.</summary>
     public IReadOnlyList<string> Successors { get; init; } = [];
+
+    /// <summary>The ticket has superseded another one, and no request has come with its cookie yet.</summary>
+    public bool IsUnused { get; init; }
+
+    /// <summary>The ticket has no grace. Its entry only leads to its successor, or shows that a validator has rejected it.</summary>
+    public bool IsEnded => GraceEnd == DateTimeOffset.UnixEpoch;
+
+    public string? SignInId => TicketItems.SignInIdOf(ToTicket());
+
+    public PredecessorLink? Predecessor => TicketItems.PredecessorOf(ToTicket());
 
     public static StoredTicket Parse(string key, CacheVersion version, byte[] bytes)
     {
@@ -39,10 +56,8 @@ internal sealed record StoredTicket(string Key, CacheVersion Version, string Use
             };
         }
 
-        return header with
-        {
-            Content = bytes[(int)reader.BaseStream.Position..],
-        };
+        var isUnused = bytes[^1] == UnusedMark;
+        return header with { Content = bytes[(int)reader.BaseStream.Position..^(isUnused ? 1 : 0)], IsUnused = isUnused };
     }
 
     public byte[] ToBytes()
@@ -63,8 +78,16 @@ internal sealed record StoredTicket(string Key, CacheVersion Version, string Use
         }
 
         writer.Write(Content);
+        if (IsUnused && GraceEnd is null)
+        {
+            writer.Write(UnusedMark);
+        }
+
         return stream.ToArray();
     }
+
+    /// <summary>This ticket in the state <see cref="IsEnded"/>.</summary>
+    public StoredTicket Ended() => this with { GraceEnd = DateTimeOffset.UnixEpoch, UserId = UserId.Length > 0 ? UserId : NoUser };
 
     /// <summary>Returns a copy, which the application may modify.</summary>
     public AuthenticationTicket ToTicket() => TicketSerializer.Default.Deserialize(Content)!;

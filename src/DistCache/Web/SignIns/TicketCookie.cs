@@ -6,8 +6,15 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace DistCache.Web;
 
-/// <summary>Wraps the cookie manager and the cookie format of a scheme, for what <see cref="ITicketStore"/> cannot express.</summary>
-internal sealed class TicketCookie(TicketStore store, ICookieManager cookies, ISecureDataFormat<AuthenticationTicket> format)
+/// <summary>
+/// Wraps the cookie manager and the cookie format of a scheme, for what <see cref="ITicketStore"/> cannot express. The browser keeps the
+/// cookie of the response that arrives last, so a cookie is checked against its login once more when its response starts.
+/// </summary>
+/// <param name="scheme">The name of the scheme.</param>
+/// <param name="options">The scheme's options, whose manager and format are the ones to wrap.</param>
+/// <param name="logins">The scheme's logins.</param>
+/// <param name="areUsesRecorded">False while an instance of an earlier release may accept a new cookie without recording that.</param>
+internal sealed class TicketCookie(string scheme, CookieAuthenticationOptions options, Logins logins, Func<bool> areUsesRecorded)
     : ICookieManager,
         ISecureDataFormat<AuthenticationTicket>
 {
@@ -17,68 +24,139 @@ internal sealed class TicketCookie(TicketStore store, ICookieManager cookies, IS
     /// </summary>
     private const string Purpose = "DistCache.TicketKey:";
 
-    public string? GetRequestCookie(HttpContext context, string key) => cookies.GetRequestCookie(context, key);
+    private readonly ICookieManager _cookies = options.CookieManager;
+    private readonly ISecureDataFormat<AuthenticationTicket> _format = options.TicketDataFormat;
 
-    /// <summary>Replaces the key that the cookie handler has written, if a new sign-in has moved the ticket to a new key.</summary>
+    public string? GetRequestCookie(HttpContext context, string key) => _cookies.GetRequestCookie(context, key);
+
+    /// <summary>
+    /// Whether a request may get the cookie of a ticket. An old cookie gets its successor's only until that has been used: from then on the
+    /// browser has the new cookie, and the old one may be a copy.
+    /// </summary>
+    public bool MaySend(Visit visit, StoredTicket ticket) =>
+        ticket.GraceEnd is null
+        && (
+            ticket.Key == visit.OwnKey
+            || (ticket.IsUnused && ticket.Predecessor?.Key == visit.OwnKey && (visit.HasSignedIn || areUsesRecorded()))
+        );
+
+    /// <summary>Answers an old cookie with the cookie of the visit's ticket, in case the response that had that cookie was lost.</summary>
+    public void Offer(HttpContext context, Visit visit)
+    {
+        if (!context.Response.HasStarted && options.Cookie.Name is { } name)
+        {
+            var (properties, cookieOptions) = (visit.Ticket!.ToTicket().Properties, options.Cookie.Build(context));
+            cookieOptions.Expires = properties.IsPersistent ? properties.ExpiresUtc : null;
+            CheckAtStart(context, visit, new PendingCookie(name, WithKey(context, GetRequestCookie(context, name), visit), cookieOptions));
+        }
+    }
+
+    /// <summary>Replaces the key that the cookie handler has written, if the ticket has moved to a new key.</summary>
     public void AppendResponseCookie(HttpContext context, string key, string? value, CookieOptions options)
     {
-        var visit = store.VisitOf(context);
-        if (visit is { IsOver: true })
+        var visit = Visit.Of(context, logins);
+        if (visit is null or { Outcome: VisitOutcome.None })
+        {
+            _cookies.AppendResponseCookie(context, key, value, options);
+        }
+        else if (visit is { Outcome: VisitOutcome.Written, Ticket: { } ticket } && MaySend(visit, ticket))
+        {
+            var cookie = new PendingCookie(key, WithKey(context, value, visit), options);
+            _cookies.AppendResponseCookie(context, key, cookie.Value, options);
+            CheckAtStart(context, visit, cookie);
+        }
+    }
+
+    public void DeleteCookie(HttpContext context, string key, CookieOptions options)
+    {
+        _cookies.DeleteCookie(context, key, options);
+        if (Visit.Of(context, logins) is not { } visit)
         {
             return;
         }
 
-        if (visit is { Ticket.Key: var newKey, HandlerKey: var oldKey } && newKey != oldKey)
+        visit.Cookie = null;
+        if (visit.Outcome == VisitOutcome.Rejected && RequestNotes.Of(context).AuthenticatingScheme == scheme)
         {
-            var bindingId = context.Features.Get<ITlsTokenBindingFeature>()?.GetProvidedTokenBindingId();
-            var binding = bindingId is null ? null : Convert.ToBase64String(bindingId);
-            if (Unprotect(value, binding) is { Principal.Identity: ClaimsIdentity identity } ticket)
-            {
-                var claim = identity.Claims.Single(claim => claim.Value == oldKey);
-                identity.RemoveClaim(claim);
-                identity.AddClaim(new Claim(claim.Type, newKey, claim.ValueType, claim.Issuer));
-                value = Protect(ticket, binding);
-            }
+            CheckAtStart(context, visit, new PendingCookie(key, Value: null, options));
         }
-
-        cookies.AppendResponseCookie(context, key, value, options);
-        if (visit is { SuccessorKey: { } successorKey })
+        else if (visit.Outcome != VisitOutcome.SignedOut)
         {
-            context.Response.OnStarting(() =>
-            {
-                // An exception handler clears the headers. Without the new cookie, the user would be signed out when the old ticket ends.
-                if (visit.Ticket?.Key == successorKey && !SetsCookie(context.Response, key))
-                {
-                    cookies.AppendResponseCookie(context, key, value, options);
-                }
-
-                return Task.CompletedTask;
-            });
+            // The cookie handler removes only a ticket that it has found. But the login may have a newer ticket. Or the ticket is on nodes
+            // that are cut off, and would be valid again when they return.
+            var ended = visit.OwnKey;
+            context.Response.OnStarting(() => logins.EndAsync(ended));
         }
-    }
-
-    /// <summary>
-    /// At a sign-out the cookie handler removes only a ticket that it has found. But the ticket may be on nodes that are cut off, and
-    /// would be valid again when they return.
-    /// </summary>
-    public void DeleteCookie(HttpContext context, string key, CookieOptions options)
-    {
-        if (store.VisitOf(context) is { IsMissing: true } visit)
-        {
-            context.Response.OnStarting(() => store.RemoveAsync(visit.HandlerKey));
-        }
-
-        cookies.DeleteCookie(context, key, options);
     }
 
     public string Protect(AuthenticationTicket data) => Protect(data, purpose: null);
 
-    public string Protect(AuthenticationTicket data, string? purpose) => format.Protect(data, Purpose + purpose);
+    public string Protect(AuthenticationTicket data, string? purpose) => _format.Protect(data, Purpose + purpose);
 
     public AuthenticationTicket? Unprotect(string? protectedText) => Unprotect(protectedText, purpose: null);
 
-    public AuthenticationTicket? Unprotect(string? protectedText, string? purpose) => format.Unprotect(protectedText, Purpose + purpose);
+    public AuthenticationTicket? Unprotect(string? protectedText, string? purpose) => _format.Unprotect(protectedText, Purpose + purpose);
 
-    private static bool SetsCookie(HttpResponse response, string key) =>
-        response.Headers.SetCookie.Any(header => header!.StartsWith($"{key}=", StringComparison.Ordinal));
+    private static bool IsFor(string? header, string name) => header?.StartsWith($"{name}=", StringComparison.Ordinal) == true;
+
+    /// <summary>Returns the value of a cookie with the key of the visit's ticket.</summary>
+    private string WithKey(HttpContext context, string? value, Visit visit)
+    {
+        var bindingId = context.Features.Get<ITlsTokenBindingFeature>()?.GetProvidedTokenBindingId();
+        var binding = bindingId is null ? null : Convert.ToBase64String(bindingId);
+        if (visit.Ticket!.Key == visit.CookieKey || Unprotect(value, binding) is not { Principal.Identity: ClaimsIdentity identity } ticket)
+        {
+            return value ?? "";
+        }
+
+        var claim = identity.Claims.Single(claim => claim.Value == visit.CookieKey);
+        identity.RemoveClaim(claim);
+        identity.AddClaim(new Claim(claim.Type, visit.Ticket.Key, claim.ValueType, claim.Issuer));
+        return Protect(ticket, binding);
+    }
+
+    private void CheckAtStart(HttpContext context, Visit visit, PendingCookie cookie)
+    {
+        var ticket = visit.Ticket;
+        visit.Cookie = cookie;
+        context.Response.OnStarting(() =>
+            ReferenceEquals(visit.Cookie, cookie) && Visit.Of(context, logins) == visit
+                ? CheckAsync(context, visit, cookie, ticket)
+                : Task.CompletedTask
+        );
+    }
+
+    /// <param name="context">The request, whose response is starting.</param>
+    /// <param name="visit">The request's login.</param>
+    /// <param name="cookie">What the response is to do.</param>
+    /// <param name="ticket">The ticket of the cookie; null for a deletion.</param>
+    private async Task CheckAsync(HttpContext context, Visit visit, PendingCookie cookie, StoredTicket? ticket)
+    {
+        var headers = context.Response.Headers;
+        if (!await IsStillRightAsync(visit, ticket).ConfigureAwait(false))
+        {
+            headers.SetCookie = headers.SetCookie.Where(header => !IsFor(header, cookie.Name)).ToArray();
+        }
+        else if (ticket is not null && ticket.Key != visit.CookieKey && !headers.SetCookie.Any(header => IsFor(header, cookie.Name)))
+        {
+            // The cookie was only offered, or an exception handler has cleared the headers. The browser needs it when the old ticket ends.
+            _cookies.AppendResponseCookie(context, cookie.Name, cookie.Value, cookie.Options);
+            (headers.CacheControl, headers.Pragma) = ("no-cache,no-store", "no-cache");
+        }
+    }
+
+    private async Task<bool> IsStillRightAsync(Visit visit, StoredTicket? ticket)
+    {
+        try
+        {
+            return ticket is null
+                ? await logins.FindLatestAsync(visit.OwnKey).ConfigureAwait(false) is not { IsEnded: false }
+                : await logins.FindAsync(ticket.Key).ConfigureAwait(false) is { } current && MaySend(visit, current);
+        }
+        catch (DistCacheUnavailableException)
+        {
+            // The request has done its work, and must not fail now. It keeps what it has earned itself.
+            return ticket is null || ticket.Key == visit.OwnKey;
+        }
+    }
 }

@@ -39,7 +39,7 @@ internal sealed class UserStamps(IDistCache cache)
 
     // The hash keeps user names out of the dashboard, and gives an id of any length and with any braces an ordinary key.
     private static string KeyOf(string userId) =>
-        $"{Tickets.KeyPrefix}user:{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(userId)))}";
+        $"{TicketEntries.KeyPrefix}user:{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(userId)))}";
 
     private async Task<byte[]?> KeepAsync(string userId, byte[]? expected, TimeSpan lifetime)
     {
@@ -53,7 +53,7 @@ internal sealed class UserStamps(IDistCache cache)
             }
 
             var current = item is { Value.IsEmpty: false } ? item : null;
-            var stamp = current?.Value.ToArray() ?? Tickets.NewRandom(StampBytes);
+            var stamp = current?.Value.ToArray() ?? TicketEntries.NewRandom(StampBytes);
             if (current?.ExpiresIn > lifetime)
             {
                 return stamp;

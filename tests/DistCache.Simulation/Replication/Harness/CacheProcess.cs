@@ -331,7 +331,8 @@ internal sealed class CacheProcess : IProcess
     {
         var bytes = Encoding.UTF8.GetBytes(key);
         return
-            Near is not null && Engine.Data.NearCopies.Read(bytes, Slot.Of(bytes), _room, out var info, out _, out _) == LookupOutcome.Hit
+            Near is not null
+            && Engine.Data.NearCopies.Read(bytes, Slot.Of(bytes), isUse: true, _room, out var info, out _, out _) == LookupOutcome.Hit
             ? (info.Version, BitConverter.ToInt32(_room))
             : null;
     }

@@ -1,0 +1,39 @@
+using System.Security.Claims;
+using Microsoft.AspNetCore.Authentication;
+using Microsoft.AspNetCore.Http;
+
+namespace DistCache.Web;
+
+/// <summary>
+/// Decorates the application's authentication service, only to note <see cref="RequestNotes.AuthenticatingScheme"/>. Wrapping the cookie's
+/// events would miss an <c>EventsType</c>, and the events that an application sets later.
+/// </summary>
+internal sealed class AuthenticationWatch(IAuthenticationService inner, IAuthenticationSchemeProvider schemes) : IAuthenticationService
+{
+    public async Task<AuthenticateResult> AuthenticateAsync(HttpContext context, string? scheme)
+    {
+        var notes = RequestNotes.Of(context);
+        var outer = notes.AuthenticatingScheme;
+        notes.AuthenticatingScheme = scheme ?? (await schemes.GetDefaultAuthenticateSchemeAsync().ConfigureAwait(false))?.Name;
+        try
+        {
+            return await inner.AuthenticateAsync(context, scheme).ConfigureAwait(false);
+        }
+        finally
+        {
+            notes.AuthenticatingScheme = outer;
+        }
+    }
+
+    public Task ChallengeAsync(HttpContext context, string? scheme, AuthenticationProperties? properties) =>
+        inner.ChallengeAsync(context, scheme, properties);
+
+    public Task ForbidAsync(HttpContext context, string? scheme, AuthenticationProperties? properties) =>
+        inner.ForbidAsync(context, scheme, properties);
+
+    public Task SignInAsync(HttpContext context, string? scheme, ClaimsPrincipal principal, AuthenticationProperties? properties) =>
+        inner.SignInAsync(context, scheme, principal, properties);
+
+    public Task SignOutAsync(HttpContext context, string? scheme, AuthenticationProperties? properties) =>
+        inner.SignOutAsync(context, scheme, properties);
+}

@@ -1,0 +1,209 @@
+using DistCache.Diagnostics;
+using Microsoft.AspNetCore.Authentication;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Web;
+
+/// <summary>
+/// Decides what a renewal or a sign-in does to the login that its request came with. The decision is about the login's latest ticket, and
+/// is made again whenever another request writes first.
+/// </summary>
+internal sealed class LoginChanges(
+    string scheme,
+    Logins logins,
+    LoginWriter writer,
+    Credentials credentials,
+    TimeProvider time,
+    ILogger logger
+)
+{
+    private readonly LogThrottle _unextended = new(TimeSpan.FromMinutes(1), time);
+    private bool _hasReportedMissingId;
+
+    private enum Step
+    {
+        /// <summary>The request comes too late, and stores nothing.</summary>
+        Yield,
+
+        /// <summary>The request only extends a ticket that another request has just written.</summary>
+        Keep,
+
+        /// <summary>The ticket is stored under the latest key.</summary>
+        Renew,
+
+        /// <summary>The same, and the request gets that key, because it has proved the same credentials.</summary>
+        Join,
+
+        /// <summary>The ticket gets a new key, and the old one its grace.</summary>
+        Supersede,
+
+        /// <summary>The ticket gets a new key, and the old one ends at once.</summary>
+        Replace,
+
+        /// <summary>The ticket begins a login of its own.</summary>
+        Begin,
+    }
+
+    /// <summary>Stores the first ticket of a new login.</summary>
+    public Task<StoredTicket> BeginAsync(AuthenticationTicket ticket) => writer.BeginAsync(UserIdToStore(ticket), ticket);
+
+    /// <summary>Renews a ticket for a caller that has no request. No cookie can change then, so the key stays in any case.</summary>
+    public async Task RenewAsync(StoredTicket read, AuthenticationTicket ticket)
+    {
+        var (changes, latest) = (new TicketChanges(read.ToTicket(), ticket), (StoredTicket?)read);
+        for (var attempt = 0; attempt < Logins.MaximumAttempts; attempt++)
+        {
+            if (
+                latest is not { GraceEnd: null }
+                || await writer.TryRenewAsync(latest, changes.ApplyTo(latest.ToTicket())).ConfigureAwait(false) is not null
+            )
+            {
+                return;
+            }
+
+            latest = await logins.FindAsync(read.Key).ConfigureAwait(false);
+        }
+
+        throw TooManyRaces();
+    }
+
+    /// <summary>Stores a ticket, and notes the outcome in the visit.</summary>
+    /// <param name="visit">A visit that has a ticket.</param>
+    /// <param name="ticket">What the cookie handler has passed.</param>
+    /// <param name="hasEndedAll">The request itself has ended all sign-ins of its user.</param>
+    public async Task StoreAsync(Visit visit, AuthenticationTicket ticket, bool hasEndedAll)
+    {
+        var request = new Request(new TicketChanges(visit.Seen!.ToTicket(), ticket), visit.Seen.UserId, UserIdToStore(ticket), hasEndedAll);
+        try
+        {
+            await StoreAsync(visit, request).ConfigureAwait(false);
+        }
+        catch (DistCacheUnavailableException exception) when (request.Changes.IsMereExtension)
+        {
+            // The ticket stays valid as it is, and the visitor's next request tries again.
+            visit.Outcome = VisitOutcome.Written;
+            if (_unextended.TryPass())
+            {
+                Log.TicketNotExtended(logger, exception);
+            }
+        }
+    }
+
+    private async Task StoreAsync(Visit visit, Request request)
+    {
+        var (key, wanted) = (visit.Ticket!.Key, request.Changes.Wanted);
+        if (!request.Changes.IsRenewal && !request.IsSameUser)
+        {
+            await logins.EndAsync(key).ConfigureAwait(false);
+            Note(visit, request, Step.Begin, await writer.BeginAsync(request.UserId, wanted).ConfigureAwait(false));
+            return;
+        }
+
+        // Usually the ticket that the request has read is still the latest.
+        var latest = visit.Ticket.GraceEnd is null ? visit.Ticket : await logins.FindLatestAsync(key).ConfigureAwait(false);
+        for (var attempt = 0; attempt < Logins.MaximumAttempts; attempt++)
+        {
+            var step = Decide(request, latest, visit.CookieKey);
+            if (step == Step.Yield)
+            {
+                visit.Outcome = VisitOutcome.Overtaken;
+                return;
+            }
+
+            if (await TryAsync(step, request, latest).ConfigureAwait(false) is { } stored)
+            {
+                Note(visit, request, step, stored);
+                return;
+            }
+
+            latest = await logins.FindLatestAsync(key).ConfigureAwait(false);
+        }
+
+        throw TooManyRaces();
+    }
+
+    private static DistCacheUnavailableException TooManyRaces() =>
+        new($"The sign-in was not stored: other requests changed it {Logins.MaximumAttempts} times meanwhile.");
+
+    private Step Decide(Request request, StoredTicket? latest, string cookieKey)
+    {
+        var changes = request.Changes;
+        var (seen, wanted) = (changes.Seen.Principal, changes.Wanted.Principal);
+        var hasNewCredentials = request.UserId != request.SeenUserId || credentials.AreNew(seen, wanted);
+
+        // A validator has rejected the old claims. It will judge new claims again.
+        if (latest is null || (latest.IsEnded && !changes.ChangesClaims))
+        {
+            // Any other sign-in may only repeat the claims of the login, and must end with it.
+            var standsAlone = hasNewCredentials || request.HasEndedAll || changes.Seen.Properties.ExpiresUtc <= time.GetUtcNow();
+            return !changes.IsRenewal && standsAlone ? Step.Begin : Step.Yield;
+        }
+
+        var current = latest.ToTicket();
+        if (HasOtherCredentials(request, latest))
+        {
+            var hasProvedThem = hasNewCredentials && latest.UserId == request.UserId && credentials.AreSame(current.Principal, wanted);
+            return hasProvedThem && !latest.IsEnded ? Step.Join
+                : hasNewCredentials && !changes.IsRenewal ? Step.Replace
+                : Step.Yield;
+        }
+
+        if (hasNewCredentials || latest.IsEnded || (!changes.IsRenewal && !credentials.AreSame(seen, wanted)))
+        {
+            return Step.Replace;
+        }
+
+        // Parallel sign-ins share the successor that the first of them has added.
+        return !changes.IsRenewal && latest.Key == cookieKey ? Step.Supersede
+            : changes.IsMereExtension && !changes.IsBasedOn(current) ? Step.Keep
+            : Step.Renew;
+    }
+
+    /// <summary>Another request has signed in with more than this request came with.</summary>
+    private bool HasOtherCredentials(Request request, StoredTicket latest) =>
+        latest.UserId != request.SeenUserId || credentials.AreNew(request.Changes.Seen.Principal, latest.ToTicket().Principal);
+
+    private async Task<StoredTicket?> TryAsync(Step step, Request request, StoredTicket? latest)
+    {
+        var wanted = request.Changes.Wanted;
+        if (step == Step.Begin)
+        {
+            return await writer.BeginAsync(request.UserId, wanted).ConfigureAwait(false);
+        }
+
+        var isMerged = request.UserId == request.SeenUserId && !HasOtherCredentials(request, latest!);
+        var ticket = isMerged ? request.Changes.ApplyTo(latest!.ToTicket()) : wanted;
+        return step switch
+        {
+            Step.Renew or Step.Join => await writer.TryRenewAsync(latest!, ticket).ConfigureAwait(false),
+            Step.Supersede => await writer.TrySupersedeAsync(latest!, ticket).ConfigureAwait(false),
+            Step.Replace => await writer.TryReplaceAsync(latest!, request.UserId, ticket).ConfigureAwait(false),
+            _ => latest,
+        };
+    }
+
+    private static void Note(Visit visit, Request request, Step step, StoredTicket stored)
+    {
+        (visit.Outcome, visit.Ticket) = (VisitOutcome.Written, stored);
+        visit.Seen = stored with { Content = TicketItems.Serialize(request.Changes.Wanted, stored.SignInId, stored.Predecessor) };
+        visit.OwnKey = step is Step.Keep or Step.Renew ? visit.OwnKey : stored.Key;
+        visit.HasSignedIn |= !request.Changes.IsRenewal;
+    }
+
+    private string UserIdToStore(AuthenticationTicket ticket)
+    {
+        var userId = credentials.UserIdOf(ticket.Principal);
+        if (userId.Length == 0 && !Interlocked.Exchange(ref _hasReportedMissingId, true))
+        {
+            Log.UserWithoutId(logger, scheme);
+        }
+
+        return userId;
+    }
+
+    private sealed record Request(TicketChanges Changes, string SeenUserId, string UserId, bool HasEndedAll)
+    {
+        /// <summary>Users without an id cannot be told apart, so they count as different.</summary>
+        public bool IsSameUser => UserId.Length > 0 && UserId == SeenUserId;
+    }
+}

@@ -1,0 +1,91 @@
+using Microsoft.AspNetCore.Authentication;
+
+namespace DistCache.Web;
+
+/// <summary>
+/// The writes of tickets. Each write to a login is based on its latest ticket, and returns null if another request has written that ticket
+/// meanwhile, or if all sign-ins of the user were ended.
+/// </summary>
+internal sealed class LoginWriter(Logins logins, TicketEntries entries, LatestKeys latestKeys, UserStamps stamps, TimeProvider time)
+{
+    /// <summary>Stores the first ticket of a new login.</summary>
+    public async Task<StoredTicket> BeginAsync(string userId, AuthenticationTicket ticket)
+    {
+        var lifetime = entries.LifetimeOf(ticket);
+        var stamp = await IssueStampAsync(userId, lifetime).ConfigureAwait(false);
+        var content = TicketItems.Serialize(ticket, TicketItems.NewSignInId(), predecessor: null);
+        return await entries
+            .AddAsync(new StoredTicket(TicketEntries.NewKey(predecessor: null), CacheVersion.None, userId, stamp, content), lifetime)
+            .ConfigureAwait(false);
+    }
+
+    /// <summary>Stores a ticket under the key of the latest one.</summary>
+    public async Task<StoredTicket?> TryRenewAsync(StoredTicket latest, AuthenticationTicket ticket)
+    {
+        var lifetime = entries.LifetimeOf(ticket);
+        var content = TicketItems.Serialize(ticket, latest.SignInId, latest.Predecessor);
+        return await TryExtendStampAsync(latest, lifetime).ConfigureAwait(false)
+            ? await entries.TryWriteAsync(latest with { Content = content }, lifetime).ConfigureAwait(false)
+            : null;
+    }
+
+    /// <summary>Stores a ticket of the same user under a new key. The latest ticket stays valid for its grace.</summary>
+    public Task<StoredTicket?> TrySupersedeAsync(StoredTicket latest, AuthenticationTicket ticket)
+    {
+        // The cookie handler of release 0.4 removes a ticket that it finds expired, which would end the successor too.
+        var now = time.GetUtcNow();
+        var untilExpiry = latest.ToTicket().Properties.ExpiresUtc - now - TicketEntries.ShortestLifetime;
+        var graceEnd = now + (untilExpiry < Logins.Grace ? untilExpiry.Value : Logins.Grace);
+        return TryAppendAsync(graceEnd > now ? latest with { GraceEnd = graceEnd } : latest.Ended(), latest, latest.UserId, ticket);
+    }
+
+    /// <summary>Stores a ticket under a new key, and ends the latest ticket at once.</summary>
+    public Task<StoredTicket?> TryReplaceAsync(StoredTicket latest, string userId, AuthenticationTicket ticket) =>
+        TryAppendAsync(latest.Ended(), latest, userId, ticket);
+
+    /// <summary>
+    /// The order of the steps lets a sign-out find the successor at every moment:
+    /// <list type="number">
+    /// <item>The successor is added. Nobody has its key yet.</item>
+    /// <item>The latest ticket is made to name it. Of parallel requests only one succeeds here.</item>
+    /// <item><see cref="LatestKeys"/> names it too. Only then may the old ticket go.</item>
+    /// </list>
+    /// </summary>
+    private async Task<StoredTicket?> TryAppendAsync(StoredTicket retired, StoredTicket latest, string userId, AuthenticationTicket ticket)
+    {
+        var (lifetime, oldLifetime) = (entries.LifetimeOf(ticket), entries.LifetimeOf(latest.ToTicket()));
+        var isSameUser = userId == latest.UserId;
+        var stamp = isSameUser ? latest.Stamp : await IssueStampAsync(userId, lifetime).ConfigureAwait(false);
+        if (!await (isSameUser ? TryExtendStampAsync(latest, lifetime) : logins.HasStampAsync(latest)).ConfigureAwait(false))
+        {
+            return null;
+        }
+
+        var content = TicketItems.Serialize(ticket, latest.SignInId, new PredecessorLink(retired.GraceEnd!.Value, latest.Key));
+        var successor = new StoredTicket(TicketEntries.NewKey(latest.Key), CacheVersion.None, userId, stamp, content)
+        {
+            IsUnused = !retired.IsEnded,
+        };
+        successor = await entries.AddAsync(successor, lifetime).ConfigureAwait(false);
+        if (await entries.TryWriteAsync(retired with { Successors = [successor.Key] }, Logins.Grace).ConfigureAwait(false) is null)
+        {
+            await entries.EndAsync(successor.Key).ConfigureAwait(false);
+            return null;
+        }
+
+        await latestKeys.RecordAsync(successor, lifetime > oldLifetime ? lifetime : oldLifetime).ConfigureAwait(false);
+        if (retired.IsEnded)
+        {
+            // Release 0.4 accepts an older ticket in its grace for as long as the entries of its successors exist.
+            await entries.EndAsync(latest.Key).ConfigureAwait(false);
+        }
+
+        return successor;
+    }
+
+    private async Task<byte[]> IssueStampAsync(string userId, TimeSpan lifetime) =>
+        userId.Length > 0 ? await stamps.IssueAsync(userId, lifetime).ConfigureAwait(false) : new byte[UserStamps.StampBytes];
+
+    private async Task<bool> TryExtendStampAsync(StoredTicket ticket, TimeSpan lifetime) =>
+        ticket.UserId.Length == 0 || await stamps.ExtendAsync(ticket.UserId, ticket.Stamp, lifetime).ConfigureAwait(false);
+}

@@ -1,0 +1,166 @@
+namespace DistCache.Web;
+
+/// <summary>
+/// Finds and ends logins. A <i>login</i> is a chain of tickets, of which only the latest can be written. Every change of a login is a
+/// compare-and-set of that ticket, so parallel requests act one after another, and a sign-out that ends it ends them all. An older ticket
+/// is valid only during its grace, and only while its successors are. <see cref="LoginWriter"/> extends the chain.
+/// <para>Release 0.4 gives a ticket one successor for each parallel sign-in, so its logins can be trees.</para>
+/// </summary>
+internal sealed class Logins(TicketEntries entries, LatestKeys latestKeys, UserStamps stamps, TimeProvider time)
+{
+    /// <summary>More than the requests that one browser runs at once, each of which can win against another request once.</summary>
+    public const int MaximumAttempts = 128;
+
+    /// <summary>How long a ticket stays valid after its user has signed in again, for requests that lack the new cookie.</summary>
+    public static readonly TimeSpan Grace = TimeSpan.FromSeconds(30);
+
+    /// <summary>Limits the reads of a request with an old cookie. A ticket with more successors than this has ended.</summary>
+    private const int MaximumSuccessors = 64;
+
+    /// <summary>Each link of a chain takes a browser a round trip, and lasts for the <see cref="Grace"/>.</summary>
+    private const int LongestChain = 10_000;
+
+    /// <summary>Returns the ticket of a key; null if it is no longer valid.</summary>
+    public async Task<StoredTicket?> FindAsync(string key) =>
+        await entries.ReadAsync(key).ConfigureAwait(false) is { } found
+        && await HasStampAsync(found).ConfigureAwait(false)
+        && (found.GraceEnd is null || await IsInGraceAsync(found).ConfigureAwait(false))
+            ? found
+            : null;
+
+    /// <summary>Returns the latest ticket in the login of a key, which may be a rejected one; null if the login has ended.</summary>
+    public async Task<StoredTicket?> FindLatestAsync(string key) =>
+        (await FollowAsync(key).ConfigureAwait(false)).Latest is { } latest && await HasStampAsync(latest).ConfigureAwait(false)
+            ? latest
+            : null;
+
+    /// <summary>False after all sign-ins of the ticket's user were ended.</summary>
+    public async Task<bool> HasStampAsync(StoredTicket ticket) =>
+        ticket.UserId.Length == 0 || await stamps.IsCurrentAsync(ticket.UserId, ticket.Stamp).ConfigureAwait(false);
+
+    /// <summary>Records that a request has come with the ticket's cookie. Returns the ticket as it is stored now.</summary>
+    public async Task<StoredTicket?> MarkAsUsedAsync(StoredTicket read)
+    {
+        var current = read;
+        for (var attempt = 0; current is { IsUnused: true, GraceEnd: null } && attempt < MaximumAttempts; attempt++)
+        {
+            current = await entries.TryWriteAsync(current with { IsUnused = false }, lifetime: null).ConfigureAwait(false)
+                ?? await FindAsync(read.Key).ConfigureAwait(false);
+        }
+
+        return current;
+    }
+
+    /// <summary>
+    /// Ends a login because the application's validator has rejected this ticket, unless another request has written a newer one. The
+    /// ticket is kept for the <see cref="Grace"/>, since a running request may be about to store the claims that the validator expects.
+    /// </summary>
+    public Task RejectAsync(StoredTicket read) => read.GraceEnd is null ? entries.TryWriteAsync(read.Ended(), Grace) : Task.CompletedTask;
+
+    /// <summary>Ends the login of a key, even if the key's own ticket has ended already.</summary>
+    public async Task EndAsync(string key)
+    {
+        for (var attempt = 0; attempt < MaximumAttempts; attempt++)
+        {
+            // A removal without a condition could hit a ticket that has just got a successor, and that successor would live on.
+            var trail = await FollowAsync(key).ConfigureAwait(false);
+            if (trail.Latest is null || await entries.TryEndAsync(trail.Latest).ConfigureAwait(false))
+            {
+                await RemoveRestAsync(key, trail).ConfigureAwait(false);
+                return;
+            }
+        }
+
+        await entries.EndAsync(key).ConfigureAwait(false);
+        throw new DistCacheUnavailableException(
+            $"The sign-in may not have ended: other requests changed it {MaximumAttempts} times meanwhile. Repeat the sign-out."
+        );
+    }
+
+    private async Task<Trail> FollowAsync(string key)
+    {
+        var (first, missing) = (await entries.ReadAsync(key).ConfigureAwait(false), new List<string>());
+        var ticket = first;
+        for (var step = 0; step < LongestChain; step++)
+        {
+            if (ticket is null)
+            {
+                missing.Add(key);
+            }
+
+            var next =
+                ticket is null ? await latestKeys.FindAsync(key).ConfigureAwait(false)
+                : ticket.Successors is [.., var successor] ? successor
+                : null;
+            if (next is null || missing.Contains(next))
+            {
+                return new Trail(first, ticket?.Successors.Count == 0 ? ticket : null, missing);
+            }
+
+            (key, ticket) = (next, await entries.ReadAsync(next).ConfigureAwait(false));
+        }
+
+        throw new DistCacheUnavailableException($"The sign-in was not found: other requests replaced it {LongestChain} times meanwhile.");
+    }
+
+    /// <summary>Missing tickets are removed too: their owners may be cut off, and the tombstones replace their copies later.</summary>
+    private async Task RemoveRestAsync(string key, Trail trail)
+    {
+        var linked = (trail.Latest ?? trail.First) is { } known ? await ListLinkedAsync(known).ConfigureAwait(false) : [];
+        foreach (var other in linked.Union(trail.Missing).Union([key]).Where(other => other != trail.Latest?.Key))
+        {
+            await entries.EndAsync(other).ConfigureAwait(false);
+        }
+
+        if (trail.Latest is { Predecessor: not null } latest)
+        {
+            await latestKeys.RemoveAsync(latest.Key).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Lists the tickets that a grace still links with a ticket. In a tree, some of these are valid by themselves.</summary>
+    private async Task<IEnumerable<string>> ListLinkedAsync(StoredTicket ticket)
+    {
+        // The way back stops so early that the walk from there reaches the ticket again.
+        for (var steps = 0; steps < MaximumSuccessors / 2; steps++)
+        {
+            if (
+                ticket.Predecessor is not { } link
+                || link.GraceEnd < time.GetUtcNow()
+                || await entries.ReadAsync(link.Key).ConfigureAwait(false) is not { } predecessor
+                || !predecessor.Successors.Contains(ticket.Key)
+            )
+            {
+                break;
+            }
+
+            ticket = predecessor;
+        }
+
+        return (await WalkSuccessorsAsync(ticket).ConfigureAwait(false)).Keys.Prepend(ticket.Key).Reverse();
+    }
+
+    /// <summary>A superseded ticket needs its successors. So even a sign-out at a node of release 0.3 ends it.</summary>
+    private async Task<bool> IsInGraceAsync(StoredTicket superseded) =>
+        time.GetUtcNow() < superseded.GraceEnd && (await WalkSuccessorsAsync(superseded).ConfigureAwait(false)).AllLive;
+
+    /// <summary>Lists the successors of a ticket, and then theirs.</summary>
+    private async Task<(List<string> Keys, bool AllLive)> WalkSuccessorsAsync(StoredTicket superseded)
+    {
+        var (keys, allLive) = (superseded.Successors.ToList(), true);
+        for (var i = 0; i < keys.Count && i < MaximumSuccessors; i++)
+        {
+            var successor = await entries.ReadAsync(keys[i]).ConfigureAwait(false);
+            allLive &= successor is { IsEnded: false };
+            keys.AddRange(successor?.Successors ?? []);
+        }
+
+        return (keys, allLive && keys.Count <= MaximumSuccessors);
+    }
+
+    /// <summary>The way from a key to the end of its chain.</summary>
+    /// <param name="First">The ticket of the key itself.</param>
+    /// <param name="Latest">The ticket that has no successor.</param>
+    /// <param name="Missing">The keys on the way that have no ticket.</param>
+    private sealed record Trail(StoredTicket? First, StoredTicket? Latest, List<string> Missing);
+}

@@ -1,0 +1,25 @@
+using System.Collections.Immutable;
+using Microsoft.AspNetCore.Http;
+
+namespace DistCache.Web;
+
+/// <summary>What the ticket stores must know about a request, and the cookie handler does not tell them.</summary>
+internal sealed class RequestNotes
+{
+    private ImmutableStack<string> _endedUsers = [];
+
+    /// <summary>The scheme whose <c>AuthenticateAsync</c> is running. A sign-out from there is the verdict of a validator.</summary>
+    public string? AuthenticatingScheme { get; set; }
+
+    public static RequestNotes Of(HttpContext context) =>
+        Find(context) ?? (RequestNotes)(context.Items[typeof(RequestNotes)] = new RequestNotes());
+
+    /// <summary>Null before the request has read a ticket. This does not modify the context, so parallel tasks may call it.</summary>
+    public static RequestNotes? Find(HttpContext? context) =>
+        context?.Items.TryGetValue(typeof(RequestNotes), out var notes) == true ? (RequestNotes?)notes : null;
+
+    public void AddEndedUser(string userId) => ImmutableInterlocked.Push(ref _endedUsers, userId);
+
+    /// <summary>Whether the request has called <see cref="DistCacheSignIns.EndAllAsync"/> for a user.</summary>
+    public bool HasEndedAllOf(string userId) => _endedUsers.Contains(userId);
+}

@@ -1,0 +1,96 @@
+using System.Security.Claims;
+using Microsoft.AspNetCore.Authentication;
+
+namespace DistCache.Web;
+
+/// <summary>
+/// What a request has changed in its ticket. Only that is applied to the login's latest ticket, so that a refreshed token and a change of
+/// claims both survive, and no request brings back claims that it has merely seen.
+/// </summary>
+/// <param name="seen">The ticket as the request has last read or written it.</param>
+/// <param name="wanted">The ticket that the request wants to store.</param>
+internal sealed class TicketChanges(AuthenticationTicket seen, AuthenticationTicket wanted)
+{
+    public AuthenticationTicket Seen => seen;
+
+    public AuthenticationTicket Wanted => wanted;
+
+    /// <summary>The request has kept the ticket's properties. Otherwise it signs in anew.</summary>
+    public bool IsRenewal => TicketItems.SignInIdOf(wanted) == TicketItems.SignInIdOf(seen);
+
+    public bool ChangesClaims => ChangedTypes().Count > 0;
+
+    /// <summary>Only the times of issue and expiration differ, as in a sliding renewal.</summary>
+    public bool IsMereExtension
+    {
+        get
+        {
+            var properties = seen.Properties.Clone();
+            (properties.IssuedUtc, properties.ExpiresUtc) = (wanted.Properties.IssuedUtc, wanted.Properties.ExpiresUtc);
+            return AreEqual(new AuthenticationTicket(seen.Principal, properties, seen.AuthenticationScheme), wanted);
+        }
+    }
+
+    /// <summary>Whether no other request has changed the ticket.</summary>
+    public bool IsBasedOn(AuthenticationTicket latest) => AreEqual(seen, latest);
+
+    /// <summary>If both requests have changed the same property, or claims of the same type, these changes win.</summary>
+    public AuthenticationTicket ApplyTo(AuthenticationTicket latest) =>
+        IsBasedOn(latest) ? wanted : new(MergeClaims(latest.Principal), MergeProperties(latest.Properties), wanted.AuthenticationScheme);
+
+    private static bool AreEqual(AuthenticationTicket first, AuthenticationTicket second) =>
+        TicketSerializer.Default.Serialize(first).AsSpan().SequenceEqual(TicketSerializer.Default.Serialize(second));
+
+    private static HashSet<(string Type, string Value)> ClaimsOf(ClaimsPrincipal principal) =>
+        [.. principal.Claims.Select(static claim => (claim.Type, claim.Value))];
+
+    private HashSet<string> ChangedTypes()
+    {
+        var changed = ClaimsOf(seen.Principal);
+        changed.SymmetricExceptWith(ClaimsOf(wanted.Principal));
+        return [.. changed.Select(static claim => claim.Type)];
+    }
+
+    private ClaimsPrincipal MergeClaims(ClaimsPrincipal latest)
+    {
+        var (before, now, changedTypes) = (ClaimsOf(seen.Principal), ClaimsOf(latest), ChangedTypes());
+        if (changedTypes.Count == 0)
+        {
+            return latest;
+        }
+
+        ClaimsIdentity[] identities = [.. wanted.Principal.Identities.Select(static identity => identity.Clone())];
+        foreach (var identity in identities)
+        {
+            // A claim that the other request has taken away stays away, also beside a new claim of its type.
+            foreach (var claim in identity.Claims.Where(claim => IsIn(before, claim) && !IsIn(now, claim)).ToArray())
+            {
+                identity.RemoveClaim(claim);
+            }
+        }
+
+        foreach (var (index, identity) in latest.Identities.Index())
+        {
+            var added = identity.Claims.Where(claim => !IsIn(before, claim) && !changedTypes.Contains(claim.Type));
+            (identities.ElementAtOrDefault(index) ?? identities.FirstOrDefault())?.AddClaims(added);
+        }
+
+        return new ClaimsPrincipal(identities);
+
+        static bool IsIn(HashSet<(string, string)> claims, Claim claim) => claims.Contains((claim.Type, claim.Value));
+    }
+
+    private AuthenticationProperties MergeProperties(AuthenticationProperties latest)
+    {
+        var merged = wanted.Properties.Clone();
+        foreach (var name in seen.Properties.Items.Keys.Union(latest.Items.Keys))
+        {
+            if (wanted.Properties.GetString(name) == seen.Properties.GetString(name))
+            {
+                merged.SetString(name, latest.GetString(name));
+            }
+        }
+
+        return merged;
+    }
+}
