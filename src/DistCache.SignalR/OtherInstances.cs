@@ -55,6 +55,12 @@ internal sealed class OtherInstances(DistCacheCluster cluster, string hub, long 
         catch (Exception exception) when (exception is DistCacheUnavailableException or NotSupportedException)
         {
             Routes.Remove(connectionId);
+            if (cluster.View.Members.Any(static member => member is { IsSelf: true, State: MemberState.Leaving or MemberState.Left }))
+            {
+                // Publishing throws only if this node has stopped, which the caller must learn.
+                await PublishNothingAsync(cancellationToken).ConfigureAwait(false);
+            }
+
             if (LiveMembers().Contains(route.Member) && _unconfirmedLog.IsDue())
             {
                 Log.MessageUnconfirmed(logger, hub, route.Member, exception);
@@ -79,7 +85,7 @@ internal sealed class OtherInstances(DistCacheCluster cluster, string hub, long 
         if (members.Count == 0)
         {
             // The node may not have joined yet. A published message waits for that, and costs nothing on a node that is alone.
-            await cluster.PublishAsync(Channel, Write(new Packet(PacketKind.Connections, [], [])), cancellationToken).ConfigureAwait(false);
+            await PublishNothingAsync(cancellationToken).ConfigureAwait(false);
             members = LiveMembers();
         }
 
@@ -112,6 +118,9 @@ internal sealed class OtherInstances(DistCacheCluster cluster, string hub, long 
 
         return null;
     }
+
+    private ValueTask PublishNothingAsync(CancellationToken cancellationToken) =>
+        cluster.PublishAsync(Channel, Write(new Packet(PacketKind.Connections, [], [])), cancellationToken);
 
     private async Task<(string Member, byte[]? Reply, Exception? Error)> AskOneAsync(
         string member,

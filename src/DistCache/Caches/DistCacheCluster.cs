@@ -103,6 +103,11 @@ public sealed class DistCacheCluster
 
         cancellationToken.ThrowIfCancellationRequested();
         await _gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        if (_bus.IsStopped)
+        {
+            throw new DistCacheUnavailableException("The server was not forgotten: this node has stopped.");
+        }
+
         try
         {
             return await _majority.ForgetAsync(name).WaitAsync(cancellationToken).ConfigureAwait(false);

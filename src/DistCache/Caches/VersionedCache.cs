@@ -260,6 +260,11 @@ internal sealed class VersionedCache(
         }
 
         var silent = await data.Cleaner.ClearAsync(bytes, cancellationToken).ConfigureAwait(false);
+        if (data.RefusesWrites)
+        {
+            throw new DistCacheUnavailableException("The entries were cleared only in this process: this node has stopped.");
+        }
+
         if (silent.Count > 0)
         {
             throw new DistCacheUnavailableException(

@@ -46,6 +46,20 @@ internal sealed class BackplaneFaultTests
         );
     }
 
+    /// <summary>The change of the group tells the sender which member has the connection.</summary>
+    [Test]
+    public async Task Message_ToAKnownConnectionAfterTheStop_Throws()
+    {
+        await using var cluster = await ChatServer.StartClusterAsync(2);
+        await using var client = await ConnectAsync(cluster[0].Application);
+        var hub = cluster[1].Application.Hub();
+        await hub.Groups.AddToGroupAsync(client.Id, "group");
+
+        await cluster[1].Application.StopAsync();
+
+        await Assert.ThatAsync(() => hub.Clients.Client(client.Id).SendAsync("Text", End), Throws.TypeOf<DistCacheUnavailableException>());
+    }
+
     /// <summary>From 32 receivers on, an instance writes a broadcast to a few connections at a time.</summary>
     [Test]
     public async Task Broadcasts_ToALargeAudience_ArriveWholeAndInOrderWithOtherMessages([Values(0, 1)] int sender)

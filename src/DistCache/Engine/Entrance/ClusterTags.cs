@@ -14,13 +14,26 @@ internal sealed class ClusterTags(NodeContext context, DataPath data, StartGate 
     public int RemovalCount => _removed.RemovalCount;
 
     /// <summary>Makes all objects with these tags stale, on each member that answers. Waits until the node has joined.</summary>
-    /// <exception cref="DistCacheUnavailableException">The node cannot start, and failed reads throw.</exception>
+    /// <exception cref="DistCacheUnavailableException">The node has stopped, or it cannot start and failed reads throw.</exception>
     public async Task RemoveAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken)
     {
         // As a read: if failed reads count as misses, a node that cannot start still invalidates the objects in its own process.
-        await gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false);
+        var failure = gate.IsOpen ? null : await gate.WaitAsync(cancellationToken).ConfigureAwait(false);
+        if (failure is NodeEndedException)
+        {
+            throw StartGate.Rejected(failure);
+        }
+
+        gate.MayRead(failure);
         var records = tags.Select(static tag => new ReadOnlyMemory<byte>(RemovedTags.ToRecord(tag)));
         await _cleaner.ClearAsync(records, cancellationToken).ConfigureAwait(false);
+
+        // Check this only now, because the stop may have overtaken the requests to the members.
+        if (data.RefusesWrites)
+        {
+            throw new DistCacheUnavailableException("The tags were removed only in this process: this node has stopped.");
+        }
+
         if (context.Routing.Current.LacksServers && !readFailures.CountsAsMiss)
         {
             throw new DistCacheUnavailableException($"The tags were removed only in this process: {RoutingSnapshot.NoServerReason}.");

@@ -66,7 +66,7 @@ internal sealed class StartGate(ClusterOptions options, ReadFailurePolicy readFa
         return joined.Exception?.InnerException;
     }
 
-    private static DistCacheUnavailableException Rejected(Exception failure) =>
+    public static DistCacheUnavailableException Rejected(Exception failure) =>
         new($"The write was rejected, because the node cannot start: {failure.Message}", failure);
 
     private Exception? Block()
@@ -80,7 +80,8 @@ internal sealed class StartGate(ClusterOptions options, ReadFailurePolicy readFa
             );
     }
 
-    private bool MayRead(Exception? failure)
+    /// <summary>Applies the policy for failed reads to the result of a wait.</summary>
+    public bool MayRead(Exception? failure)
     {
         if (failure is not null)
         {

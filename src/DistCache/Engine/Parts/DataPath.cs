@@ -202,6 +202,9 @@ internal sealed class DataPath
     /// <summary>No read or write of a caller on this node is in progress.</summary>
     public bool IsIdle => Reads.IsIdle && RunningWrites.IsIdle;
 
+    /// <summary>The node has stopped. Only a node that was alone, and saves no entries, still takes writes then.</summary>
+    public bool RefusesWrites => RunningWrites.IsClosed && !LoneWriter.TakesWrites;
+
     public void AddRoutes(RequestRouter router, RequestGuards guards) => new DataRoutes(_context, this, guards).AddTo(router);
 
     public void Start()

@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Engine;
 using DistCache.Guarding;
 
 namespace DistCache.Hosting;
@@ -233,7 +234,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
             }
             else if (_phase == NodePhase.Leaving)
             {
-                return Task.FromException(new InvalidOperationException(StoppedBeforeJoin));
+                return Task.FromException(new NodeEndedException(StoppedBeforeJoin));
             }
             else if (_phase == NodePhase.PortTaken)
             {
@@ -267,7 +268,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
         }
         catch (OperationCanceledException exception) when (_ending.IsCancellationRequested)
         {
-            throw new InvalidOperationException(StoppedBeforeJoin, exception);
+            throw new NodeEndedException(StoppedBeforeJoin, exception);
         }
         catch (PortTakenException exception)
         {

@@ -34,6 +34,9 @@ internal sealed class LoneWriter(
 {
     private volatile bool _isClosed;
 
+    /// <summary>This node takes writes without any other member.</summary>
+    public bool TakesWrites => IsAlone(routingManager.Current);
+
     /// <summary>From now on each write goes to <see cref="WriteCoordinator"/>.</summary>
     public void Close() => _isClosed = true;
 

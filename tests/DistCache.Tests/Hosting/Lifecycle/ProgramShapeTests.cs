@@ -57,10 +57,7 @@ internal sealed class ProgramShapeTests
             ["IOutputCacheStore"] = new(
                 (own, key) => own.GetRequiredService<IOutputCacheStore>().SetAsync(key, [1], tags: null, Hour, default).AsTask(),
                 async key => await Other<IOutputCacheStore>().GetAsync(key, default) is not null
-            )
-            {
-                MayForget = true,
-            },
+            ),
             ["SourcedCache"] = new(
                 (own, key) => own.GetRequiredService<SourcedCache<string, string>>().SetAsync(key, "set").AsTask(),
                 async key => await Other<SourcedCache<string, string>>().GetAsync(key) == "set"
