@@ -56,12 +56,26 @@ public static class DistCacheRedisExtensions
     {
         // Register the node first, so that it stops last: a host stops its services in reverse order.
         services.EnsureNode();
-        services.TryAddSingleton(static provider => new NodePorts(provider.GetRequiredService<NodeEntrance>()));
-        return services.AddSingleton<IHostedService>(provider => new RedisPortService(
-            provider.GetRequiredService<NodeEntrance>(),
-            provider.GetRequiredService<NodePorts>(),
-            provider.GetRequiredService<TimeProvider>(),
-            read()
-        ));
+        services.TryAddSingleton(FindPorts);
+        Func<IServiceProvider, object> create = null!;
+        create = provider =>
+        {
+            // A copy of the host's container opens only the ports that were added to the copy.
+            var node = provider.GetRequiredService<NodeEntrance>();
+            return new RedisPortService(
+                node,
+                provider.GetRequiredService<NodePorts>(),
+                provider.GetRequiredService<TimeProvider>(),
+                read(),
+                () => node.Share!.Runs(create)
+            );
+        };
+        return services.AddSingleton(typeof(IHostedService), create);
+    }
+
+    private static NodePorts FindPorts(IServiceProvider provider)
+    {
+        var node = provider.GetRequiredService<NodeEntrance>();
+        return node.Share!.GetPart(() => new NodePorts(node), static ports => ports.Close());
     }
 }

@@ -1,10 +1,12 @@
+using System.Diagnostics.CodeAnalysis;
 using DistCache.Caches;
 using DistCache.Redis.Scripts;
 
 namespace DistCache.Redis;
 
 /// <summary>What the Redis ports of one node share. Other nodes address a node, not a port, so these parts answer them.</summary>
-internal sealed class NodePorts : IDisposable
+[SuppressMessage("Design", "CA1001:Types that own disposable fields should be disposable", Justification = "See NodeShare.")]
+internal sealed class NodePorts
 {
     public NodePorts(NodeEntrance node)
     {
@@ -28,7 +30,7 @@ internal sealed class NodePorts : IDisposable
 
     public ScriptExchange ScriptExchange { get; }
 
-    public void Dispose()
+    public void Close()
     {
         Channels.Dispose();
         Clients.Dispose();

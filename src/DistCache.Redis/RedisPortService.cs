@@ -13,8 +13,9 @@ internal sealed partial class RedisPortService(
     NodeEntrance node,
     NodePorts shared,
     TimeProvider applicationTime,
-    RedisPortSettings? settings
-) : IHostedLifecycleService, IAsyncDisposable
+    RedisPortSettings? settings,
+    Func<bool> opensHere
+) : IHostedLifecycleService, IAsyncDisposable, IDisposable
 {
     private readonly CancellationTokenSource _closing = new();
     private RedisPort? _port;
@@ -26,7 +27,7 @@ internal sealed partial class RedisPortService(
 
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        if (settings is not var (listen, options))
+        if (settings is not var (listen, options) || !opensHere())
         {
             return;
         }
@@ -88,6 +89,9 @@ internal sealed partial class RedisPortService(
             await port.DisposeAsync().ConfigureAwait(false);
         }
     }
+
+    /// <summary>A copy of the host's container may be disposed synchronously. It normally has no port, so this does not block.</summary>
+    public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
 
     private ServerCertificate? LoadCertificate(RedisPortOptions options)
     {

@@ -14,7 +14,7 @@ namespace DistCache.SignalR;
 /// instances.
 /// </summary>
 /// <typeparam name="THub">The hub. Its full name selects the channel.</typeparam>
-internal sealed class ClusterHubLifetimeManager<THub> : HubLifetimeManager<THub>, IDisposable
+internal sealed class ClusterHubLifetimeManager<THub> : HubLifetimeManager<THub>
     where THub : Hub
 {
     /// <summary>So many senders can send to one slow client without overflowing its queue.</summary>
@@ -25,11 +25,11 @@ internal sealed class ClusterHubLifetimeManager<THub> : HubLifetimeManager<THub>
     /// <summary>As long as the Redis backplane waits. The death of a member is noticed sooner.</summary>
     private static readonly TimeSpan GroupTimeout = TimeSpan.FromSeconds(30);
 
-    private readonly ConnectionTable _connections = new();
-    private readonly ClientResults _results = new();
+    private readonly ConnectionTable _connections;
+    private readonly ClientResults _results;
     private readonly OtherInstances _others;
     private readonly HubProtocols _protocols;
-    private readonly Lazy<IDisposable> _subscription;
+    private readonly HubState _state;
     private readonly ILogger _logger;
     private readonly long _maximumQueuedBytes;
 
@@ -48,16 +48,13 @@ internal sealed class ClusterHubLifetimeManager<THub> : HubLifetimeManager<THub>
         _logger = loggers.CreateLogger("DistCache.SignalR");
         FailureLog.Listen(loggers, new FailureLog((part, exception) => Log.BackgroundFailed(_logger, part, exception)));
         _protocols = new HubProtocols(resolver, hubOptions.Value.SupportedProtocols ?? globalHubOptions.Value.SupportedProtocols);
-        _others = new OtherInstances(cluster, HubName, _maximumQueuedBytes / WindowsPerQueue, _logger);
-
-        // MapHub creates this object before the host starts. A subscription at that time would start the node too early.
-        var receiver = new PacketReceiver(_connections, _results, _others, HubName, _logger);
-        _subscription = new(() => cluster.Subscribe(_others.Channel, receiver.ReceiveAsync, receiver.MissedAsync));
+        _state = HubState.Of(cluster, typeof(THub), _maximumQueuedBytes / WindowsPerQueue, _logger);
+        (_connections, _results, _others) = (_state.Connections, _state.Results, _state.Others);
     }
 
     public override Task OnConnectedAsync(HubConnectionContext connection)
     {
-        _ = _subscription.Value;
+        _state.Subscribe();
 
         _connections.Add(
             new ClientConnection(connection, _maximumQueuedBytes, slow => Log.ClientTooSlow(_logger, slow.Id, HubName, _maximumQueuedBytes))
@@ -92,7 +89,7 @@ internal sealed class ClusterHubLifetimeManager<THub> : HubLifetimeManager<THub>
         var invocation = new InvocationMessage(methodName, args);
         if (_connections.Find(connectionId) is not { } connection)
         {
-            _ = _subscription.Value;
+            _state.Subscribe();
             return _others.SendToConnectionAsync(
                 new Packet(PacketKind.Connections, [connectionId], _protocols.Serialize(invocation)),
                 cancellationToken
@@ -212,14 +209,6 @@ internal sealed class ClusterHubLifetimeManager<THub> : HubLifetimeManager<THub>
 
     public override bool TryGetReturnType(string invocationId, [NotNullWhen(true)] out Type? type) =>
         (type = _results.ResultTypeOf(invocationId)) is not null;
-
-    public void Dispose()
-    {
-        if (_subscription.IsValueCreated)
-        {
-            _subscription.Value.Dispose();
-        }
-    }
 
     /// <summary>Null and empty names address nobody, as with the Redis backplane.</summary>
     private static IEnumerable<string> Named(IEnumerable<string?>? names) =>

@@ -20,7 +20,7 @@ internal sealed class InstrumentedCache(
     IgnoredWrites? ignored = null,
     string? prefix = null,
     CacheUse use = CacheUse.DistributedCache
-) : IBufferDistributedCache, IDisposable
+) : IBufferDistributedCache
 {
     private readonly OperationObserver _observer = new(use, inner.HotKeys);
     private int _heldLocks;
@@ -39,7 +39,9 @@ internal sealed class InstrumentedCache(
 
     /// <summary>A get for a caller that records the operation itself, because not every entry is a hit for that caller.</summary>
     public async Task<byte[]?> GetUnrecordedAsync(string key, CancellationToken token) =>
-        await gate.WaitToReadAsync(token).ConfigureAwait(false) ? await inner.GetAsync(FullKey(key), token).ConfigureAwait(false) : null;
+        await EnterAsync(isWrite: false, token).ConfigureAwait(false) is { } cache
+            ? await cache.GetAsync(FullKey(key), token).ConfigureAwait(false)
+            : null;
 
     /// <inheritdoc cref="DistributedCache.PeekAsync"/>
     public async Task<byte[]?> PeekAsync(string key)
@@ -55,7 +57,7 @@ internal sealed class InstrumentedCache(
     {
         key = FullKey(key);
         using var operation = _observer.Observe(Operation.Get, key);
-        var value = gate.WaitToRead() ? inner.Get(key) : null;
+        var value = Enter(isWrite: false)?.Get(key);
         operation?.Found(value);
         return value;
     }
@@ -67,7 +69,7 @@ internal sealed class InstrumentedCache(
     {
         key = FullKey(key);
         using var operation = _observer.Observe(Operation.Get, key);
-        var isHit = gate.WaitToRead() && inner.TryGet(key, destination);
+        var isHit = Enter(isWrite: false)?.TryGet(key, destination) == true;
         operation?.Found(isHit);
         return isHit;
     }
@@ -87,8 +89,7 @@ internal sealed class InstrumentedCache(
         using var operation = _observer.Observe(Operation.Set, key);
         try
         {
-            gate.WaitToWrite();
-            inner.Set(key, value, options);
+            Enter(isWrite: true)!.Set(key, value, options);
             operation?.Succeeded();
         }
         catch (DistCacheUnavailableException exception) when (ignored is not null)
@@ -119,11 +120,7 @@ internal sealed class InstrumentedCache(
         using var operation = _observer.Observe(Operation.Refresh, key);
         try
         {
-            if (gate.WaitToRead())
-            {
-                inner.Refresh(key);
-            }
-
+            Enter(isWrite: false)?.Refresh(key);
             operation?.Succeeded();
         }
         catch (DistCacheUnavailableException exception) when (ignored is not null)
@@ -139,36 +136,55 @@ internal sealed class InstrumentedCache(
     {
         key = FullKey(key);
         using var operation = _observer.Observe(Operation.Remove, key);
-        gate.WaitToWrite();
-        inner.Remove(key);
+        Enter(isWrite: true)!.Remove(key);
         operation?.Succeeded();
     }
 
     public Task RemoveAsync(string key, CancellationToken token = default) =>
         IsDirect ? inner.RemoveAsync(FullKey(key), token) : ObserveRemoveAsync(FullKey(key), token);
 
-    /// <summary>
-    /// Only the node's own instance disposes the shared inner cache. A service provider may dispose a wrapper while services still use the
-    /// others.
-    /// </summary>
-    public void Dispose()
+    /// <summary>Ends all caches of the node. This is not <c>Dispose</c>, which each provider that shares the node would call.</summary>
+    public void Close()
     {
-        if (prefix is null && ignored is null)
-        {
-            // Calls must reach the inner cache, which throws ObjectDisposedException.
-            inner.Dispose();
-            gate.KeepOpen();
-        }
+        // Calls must reach the inner cache, which throws ObjectDisposedException.
+        inner.Dispose();
+        gate.KeepOpen();
     }
 
     public void CountLocks(int change) => Interlocked.Add(ref _heldLocks, change);
 
     private string FullKey(string key) => prefix is null ? key : prefix + (key ?? throw new ArgumentNullException(nameof(key)));
 
+    /// <summary>Waits until the node has joined, and returns the cache for the operation. Null if a read counts as a miss.</summary>
+    private DistributedCache? Enter(bool isWrite)
+    {
+        var failure = gate.IsOpen ? null : gate.Block();
+        return FindSuccessor(failure) is { } successor ? successor.Enter(isWrite) : Admit(failure, isWrite);
+    }
+
+    private async ValueTask<DistributedCache?> EnterAsync(bool isWrite, CancellationToken token)
+    {
+        var failure = gate.IsOpen ? null : await gate.WaitAsync(token).ConfigureAwait(false);
+        return FindSuccessor(failure) is { } successor
+            ? await successor.EnterAsync(isWrite, token).ConfigureAwait(false)
+            : Admit(failure, isWrite);
+    }
+
+    /// <summary>Other features cannot follow a successor, because they keep state in their own node, such as the removed tags.</summary>
+    private InstrumentedCache? FindSuccessor(Exception? failure) =>
+        failure is NodeEndedException { Successor: InstrumentedCache successor } && use == CacheUse.DistributedCache ? successor : null;
+
+    private DistributedCache? Admit(Exception? failure, bool isWrite) =>
+        failure is not null && isWrite ? throw StartGate.Rejected(failure)
+        : gate.MayRead(failure) ? inner
+        : null;
+
     private async Task<byte[]?> ObserveGetAsync(string key, CancellationToken token)
     {
         using var operation = _observer.Observe(Operation.Get, key);
-        var value = await gate.WaitToReadAsync(token).ConfigureAwait(false) ? await inner.GetAsync(key, token).ConfigureAwait(false) : null;
+        var value = await EnterAsync(isWrite: false, token).ConfigureAwait(false) is { } cache
+            ? await cache.GetAsync(key, token).ConfigureAwait(false)
+            : null;
         operation?.Found(value);
         return value;
     }
@@ -177,8 +193,8 @@ internal sealed class InstrumentedCache(
     {
         using var operation = _observer.Observe(Operation.Get, key);
         var isHit =
-            await gate.WaitToReadAsync(token).ConfigureAwait(false)
-            && await inner.TryGetAsync(key, destination, token).ConfigureAwait(false);
+            await EnterAsync(isWrite: false, token).ConfigureAwait(false) is { } cache
+            && await cache.TryGetAsync(key, destination, token).ConfigureAwait(false);
         operation?.Found(isHit);
         return isHit;
     }
@@ -193,8 +209,8 @@ internal sealed class InstrumentedCache(
         using var operation = _observer.Observe(Operation.Set, key);
         try
         {
-            await gate.WaitToWriteAsync(token).ConfigureAwait(false);
-            await inner.SetAsync(key, value, options, token).ConfigureAwait(false);
+            var cache = await EnterAsync(isWrite: true, token).ConfigureAwait(false);
+            await cache!.SetAsync(key, value, options, token).ConfigureAwait(false);
             operation?.Succeeded();
         }
         catch (DistCacheUnavailableException exception) when (ignored is not null)
@@ -208,9 +224,9 @@ internal sealed class InstrumentedCache(
         using var operation = _observer.Observe(Operation.Refresh, key);
         try
         {
-            if (await gate.WaitToReadAsync(token).ConfigureAwait(false))
+            if (await EnterAsync(isWrite: false, token).ConfigureAwait(false) is { } cache)
             {
-                await inner.RefreshAsync(key, token).ConfigureAwait(false);
+                await cache.RefreshAsync(key, token).ConfigureAwait(false);
             }
 
             operation?.Succeeded();
@@ -224,8 +240,8 @@ internal sealed class InstrumentedCache(
     private async Task ObserveRemoveAsync(string key, CancellationToken token)
     {
         using var operation = _observer.Observe(Operation.Remove, key);
-        await gate.WaitToWriteAsync(token).ConfigureAwait(false);
-        await inner.RemoveAsync(key, token).ConfigureAwait(false);
+        var cache = await EnterAsync(isWrite: true, token).ConfigureAwait(false);
+        await cache!.RemoveAsync(key, token).ConfigureAwait(false);
         operation?.Succeeded();
     }
 }

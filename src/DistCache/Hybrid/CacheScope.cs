@@ -7,8 +7,11 @@ namespace DistCache.Hybrid;
 /// <param name="prefix">The prefix of each key.</param>
 /// <param name="settings">The defaults and limits.</param>
 /// <param name="losses">What is done about objects that do not survive their serializer.</param>
-internal sealed class CacheScope(HybridStore store, string prefix, HybridSettings settings, ILossPolicy losses)
+/// <param name="tables">The tables that all caches with this prefix share on the node; null for new tables.</param>
+internal sealed class CacheScope(HybridStore store, string prefix, HybridSettings settings, ILossPolicy losses, LocalTables? tables = null)
 {
+    private readonly LocalTables _tables = tables ?? new(store, prefix);
+
     public HybridStore Store { get; } = store;
 
     public string Prefix { get; } = prefix;
@@ -20,9 +23,9 @@ internal sealed class CacheScope(HybridStore store, string prefix, HybridSetting
     /// <summary>The tag that each object of the cache has.</summary>
     public ulong Everything { get; } = HybridStore.TagOf(prefix, HybridStore.Everything);
 
-    public ObjectTable Objects { get; } = new(store, HybridStore.TagOf(prefix, HybridStore.Everything));
+    public ObjectTable Objects => _tables.Objects;
 
-    public FlightTable Flights { get; } = new();
+    public FlightTable Flights => _tables.Flights;
 
     /// <summary>Whether the entry has an object or a placeholder that is not expired, and none of whose tags was removed.</summary>
     public bool IsFresh(in HybridEntry entry) =>

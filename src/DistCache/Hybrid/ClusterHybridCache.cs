@@ -27,15 +27,17 @@ internal sealed class ClusterHybridCache : HybridCache
     /// <param name="prefix">The prefix of each key.</param>
     /// <param name="losses">What is done about objects that do not survive their serializer.</param>
     /// <param name="settings">The defaults and limits; null for those of the node.</param>
+    /// <param name="tables">The tables that this cache shares with others; null for new tables.</param>
     public ClusterHybridCache(
         HybridStore store,
         SerializerTable serializers,
         string prefix,
         ILossPolicy losses,
-        HybridSettings? settings = null
+        HybridSettings? settings = null,
+        LocalTables? tables = null
     )
     {
-        _scope = new CacheScope(store, prefix, settings ?? new HybridSettings(store.Options.Expiration), losses);
+        _scope = new CacheScope(store, prefix, settings ?? new HybridSettings(store.Options.Expiration), losses, tables);
         (_store, _serializers, _objects, _defaultFlags) = (store, serializers, _scope.Objects, _scope.Settings.Flags);
     }
 

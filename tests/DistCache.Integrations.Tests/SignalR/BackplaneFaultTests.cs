@@ -60,6 +60,27 @@ internal sealed class BackplaneFaultTests
         await Assert.ThatAsync(() => hub.Clients.Client(client.Id).SendAsync("Text", End), Throws.TypeOf<DistCacheUnavailableException>());
     }
 
+    [Test]
+    public async Task HubContext_OfACopiedContainer_ReachesTheConnectionsOfItsHost()
+    {
+        IServiceCollection registrations = null!;
+        await using var app = ChatServer.Create(signalR => (registrations = signalR.AddDistCache().Services).AddDistCache());
+        await app.StartAsync();
+        await using var client = await ConnectAsync(app);
+        IServiceCollection copied = new ServiceCollection();
+        registrations.ToList().ForEach(copied.Add);
+
+        await using (var copy = copied.BuildServiceProvider())
+        {
+            var hub = copy.GetRequiredService<IHubContext<ChatHub>>();
+            await hub.Groups.AddToGroupAsync(client.Id, "group");
+            await hub.Clients.Group("group").SendAsync("Text", "copy");
+        }
+
+        await app.Hub().Clients.Group("group").SendAsync("Text", End);
+        Assert.That(await client.ReadToEndAsync(), Is.EqualTo(["copy"]));
+    }
+
     /// <summary>From 32 receivers on, an instance writes a broadcast to a few connections at a time.</summary>
     [Test]
     public async Task Broadcasts_ToALargeAudience_ArriveWholeAndInOrderWithOtherMessages([Values(0, 1)] int sender)

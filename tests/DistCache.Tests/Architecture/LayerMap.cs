@@ -150,7 +150,15 @@ internal static class LayerMap
         ],
 
         // Beyond the entrance, the port reads certificate files and sizes as the node does.
-        [Redis] = [.. Entrance, "Caches.NodeEntrance", "Caches.IPatchableCache", "Transport.ServerCertificate", "Hosting.Units"],
+        [Redis] =
+        [
+            .. Entrance,
+            "Caches.NodeEntrance",
+            "Caches.INodeShare",
+            "Caches.IPatchableCache",
+            "Transport.ServerCertificate",
+            "Hosting.Units",
+        ],
         ["DistCache.Testing"] = [PublicTypes],
         ["DistCache.DistributedLock"] = [PublicTypes],
         ["DistCache.FusionCache"] = [PublicTypes],

@@ -43,7 +43,7 @@ public sealed class WriteFailureTests
         var (time, log) = (new ManualTime(), new LineLogger());
         time.Advance(TimeSpan.FromSeconds(1));
         using var cluster = new InMemoryCluster("a");
-        using var cache = FailingCache(cluster, () => new DistCacheUnavailableException("The cable is out."), new IgnoredWrites(time, log));
+        var cache = FailingCache(cluster, () => new DistCacheUnavailableException("The cable is out."), new IgnoredWrites(time, log));
 
         cache.Set("key", [1], Forever);
         cache.Set("key", new ReadOnlySequence<byte>([1]), Forever);
@@ -86,7 +86,7 @@ public sealed class WriteFailureTests
     {
         var log = new LineLogger();
         using var cluster = new InMemoryCluster("a");
-        using var cache = FailingCache(
+        var cache = FailingCache(
             cluster,
             () => (Exception)Activator.CreateInstance(type, "wrong")!,
             new IgnoredWrites(TimeProvider.System, log)

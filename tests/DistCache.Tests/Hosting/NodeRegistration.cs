@@ -56,6 +56,14 @@ internal static class NodeRegistration
         return builder.Build();
     }
 
+    /// <summary>Copies the registrations, as a library for multi-tenancy does for each tenant.</summary>
+    public static IServiceCollection Copy(this IServiceCollection registrations)
+    {
+        IServiceCollection copy = new ServiceCollection();
+        registrations.ToList().ForEach(copy.Add);
+        return copy;
+    }
+
     public static IDistributedCache Cache(this IServiceProvider services) => services.GetRequiredService<IDistributedCache>();
 
     public static ClusterView View(this IServiceProvider services) => services.GetRequiredService<DistCacheCluster>().View;
@@ -70,7 +78,7 @@ internal static class NodeRegistration
 
     public static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);
 
-    private sealed class Provider(LineLogger log) : ILoggerProvider
+    public sealed class Provider(LineLogger log) : ILoggerProvider
     {
         public ILogger CreateLogger(string categoryName) =>
             categoryName == "DistCache" ? log : Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance;

@@ -228,7 +228,7 @@ internal sealed class HostedRestartTests
                 configure?.Invoke(options);
             },
             services =>
-                services.AddSingleton(provider => new Node(
+                services.AddSingleton<NodeFactory.Substitute>(provider => new Node(
                     provider.GetRequiredService<IOptions<DistCacheOptions>>(),
                     time ?? TimeProvider.System,
                     time ?? TimeProvider.System,

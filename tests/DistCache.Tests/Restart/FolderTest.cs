@@ -72,7 +72,7 @@ internal abstract class FolderTest
             services.AddDistCacheHybridCache().AddDistCacheOutputCache();
             if (disk is not null || time is not null)
             {
-                services.AddSingleton(provider => new Node(
+                services.AddSingleton<NodeFactory.Substitute>(provider => new Node(
                     provider.GetRequiredService<IOptions<DistCacheOptions>>(),
                     time ?? TimeProvider.System,
                     time ?? TimeProvider.System,

@@ -40,10 +40,11 @@ internal static partial class Log
     [LoggerMessage(
         104,
         LogLevel.Warning,
-        "The cache of this service provider is private: another provider, built from the same registrations, runs the node. "
-            + "Resolve IDistributedCache from the host's provider (host.Services), not from one that BuildServiceProvider() creates."
+        "Two service providers from the same registrations have different DistCacheOptions or clocks, and the node has the settings of "
+            + "only one. Configure DistCache once, before any call of BuildServiceProvider(), or resolve the cache from host.Services.",
+        EventName = "PrivateCache"
     )]
-    public static partial void PrivateCache(ILogger logger);
+    public static partial void ProvidersDiffer(ILogger logger);
 
     [LoggerMessage(105, LogLevel.Warning, "The first use of the cache could not start the node. The next use will retry. Reason: {Reason}")]
     public static partial void NodeNotStarted(ILogger logger, string reason);

@@ -16,6 +16,10 @@ namespace DistCache.Diagnostics;
 )]
 internal sealed class SafeLogger(ILogger inner, RecentEvents? events = null) : ILogger
 {
+    private volatile ILogger _inner = inner;
+
+    public void Redirect(ILogger other) => _inner = other;
+
     public IDisposable? BeginScope<TState>(TState state)
         where TState : notnull => null;
 
@@ -23,7 +27,7 @@ internal sealed class SafeLogger(ILogger inner, RecentEvents? events = null) : I
     {
         try
         {
-            return (events is not null && logLevel >= RecentEvents.Level) || inner.IsEnabled(logLevel);
+            return (events is not null && logLevel >= RecentEvents.Level) || _inner.IsEnabled(logLevel);
         }
         catch (Exception)
         {
@@ -42,9 +46,9 @@ internal sealed class SafeLogger(ILogger inner, RecentEvents? events = null) : I
         try
         {
             events?.Add(logLevel, eventId, state, formatter);
-            if (inner.IsEnabled(logLevel))
+            if (_inner.IsEnabled(logLevel))
             {
-                inner.Log(logLevel, eventId, state, exception, formatter);
+                _inner.Log(logLevel, eventId, state, exception, formatter);
             }
         }
         catch (Exception) { }

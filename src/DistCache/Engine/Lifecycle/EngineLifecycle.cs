@@ -150,18 +150,6 @@ internal sealed class EngineLifecycle(
         context.Tasks.Stop();
     }
 
-    /// <summary>Makes a stopped node a local cache. Removes all entries, because the cluster changes them without this node.</summary>
-    /// <param name="alone">A view with this node as the only member.</param>
-    public void GoOnAlone(MembershipView alone)
-    {
-        // The second call removes entries that were being written during the first.
-        context.Store.Clear();
-        context.Store.Clear();
-        data.LoneWriter.Reopen();
-        locks.Majority.GoOnAlone();
-        context.Routing.Update(alone);
-    }
-
     private void StartBackgroundWork()
     {
         context.Store.StartTier();

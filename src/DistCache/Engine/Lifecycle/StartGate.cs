@@ -26,25 +26,8 @@ internal sealed class StartGate(ClusterOptions options, ReadFailurePolicy readFa
 
     public void KeepOpen() => _staysOpen = true;
 
-    /// <summary>Waits until the node has joined. False if it cannot start and failed reads count as misses.</summary>
-    /// <exception cref="DistCacheUnavailableException">The node cannot start, and failed reads throw.</exception>
-    public bool WaitToRead() => IsOpen || MayRead(Block());
-
-    /// <inheritdoc cref="WaitToRead"/>
-    public async ValueTask<bool> WaitToReadAsync(CancellationToken token) =>
-        IsOpen || MayRead(await WaitAsync(token).ConfigureAwait(false));
-
     /// <summary>Waits until the node has joined.</summary>
     /// <exception cref="DistCacheUnavailableException">The node cannot start.</exception>
-    public void WaitToWrite()
-    {
-        if (!IsOpen && Block() is { } failure)
-        {
-            throw Rejected(failure);
-        }
-    }
-
-    /// <inheritdoc cref="WaitToWrite"/>
     public async ValueTask WaitToWriteAsync(CancellationToken token)
     {
         if (!IsOpen && await WaitAsync(token).ConfigureAwait(false) is { } failure)
@@ -69,7 +52,8 @@ internal sealed class StartGate(ClusterOptions options, ReadFailurePolicy readFa
     public static DistCacheUnavailableException Rejected(Exception failure) =>
         new($"The write was rejected, because the node cannot start: {failure.Message}", failure);
 
-    private Exception? Block()
+    /// <inheritdoc cref="WaitAsync"/>
+    public Exception? Block()
     {
         var joined = _join?.Invoke() ?? Task.CompletedTask;
         return BlockingWait.Wait(joined, options.JoinTimeout + Grace)
@@ -80,7 +64,8 @@ internal sealed class StartGate(ClusterOptions options, ReadFailurePolicy readFa
             );
     }
 
-    /// <summary>Applies the policy for failed reads to the result of a wait.</summary>
+    /// <summary>Judges the result of a wait. False if the node cannot start and failed reads count as misses.</summary>
+    /// <exception cref="DistCacheUnavailableException">The node cannot start, and failed reads throw.</exception>
     public bool MayRead(Exception? failure)
     {
         if (failure is not null)

@@ -17,11 +17,11 @@ public sealed class DistCacheAdmin : IDisposable
     private readonly ReportReader _reports;
     private readonly HybridClock _clock;
     private readonly TimeProvider _time;
-    private readonly IDisposable? _connections;
+    private readonly Action? _close;
 
-    internal DistCacheAdmin(AdminLink link, string clusterName, HybridClock clock, TimeProvider time, IDisposable? connections = null)
+    internal DistCacheAdmin(AdminLink link, string clusterName, HybridClock clock, TimeProvider time, Action? close = null)
     {
-        (_link, _clock, _time, _connections) = (link, clock, time, connections);
+        (_link, _clock, _time, _close) = (link, clock, time, close);
         _reports = new ReportReader(link, clusterName);
     }
 
@@ -146,5 +146,5 @@ public sealed class DistCacheAdmin : IDisposable
     }
 
     /// <summary>Closes the connections of <see cref="Connect"/>. It does nothing in a member.</summary>
-    public void Dispose() => _connections?.Dispose();
+    public void Dispose() => _close?.Invoke();
 }

@@ -47,9 +47,9 @@ internal sealed class NodeHealthCheck(
             NodePhase.PortTaken => (context.Registration.FailureStatus, $"The node has not joined yet: {life.PortProblem}"),
             NodePhase.Leaving => (context.Registration.FailureStatus, "The node is leaving or has left."),
             NodePhase.Unused => (HealthStatus.Healthy, "No node runs here: the application uses another cache."),
-            NodePhase.Private => (
+            NodePhase.Replaced => (
                 HealthStatus.Degraded,
-                "The cache is private: another service provider runs the node of these registrations."
+                "This service provider has no node: a provider with other settings has replaced it."
             ),
             _ when ClientLog.FindProblem(routing, membership) is { } lack => (HealthStatus.Degraded, lack),
             _ when FindWaitForFiles() is { } wait => (HealthStatus.Degraded, wait),

@@ -16,7 +16,7 @@ internal sealed class ReadinessCheck(NodeLife life, Admission? admission) : IHea
             NodePhase.Starting => "The node has not joined yet.",
             NodePhase.PortTaken => $"The node has no port: {life.PortProblem}",
             NodePhase.Leaving => "The node is leaving or has left.",
-            NodePhase.Private => "The cache is private: another service provider runs the node of these registrations.",
+            NodePhase.Replaced => "This service provider has no node: a provider with other settings has replaced it.",
             NodePhase.Unused => null,
             _ => admission?.Obstacle,
         };

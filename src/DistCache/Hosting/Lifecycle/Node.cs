@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using DistCache.Diagnostics;
@@ -18,12 +19,14 @@ namespace DistCache.Hosting;
 /// Connects a <see cref="CacheEngine"/> to a real port, TLS, a folder and the system's clocks. <see cref="NodeLife"/> decides when the node
 /// starts and stops. The constructor opens no port and starts no thread or timer.
 /// </summary>
-internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
+[SuppressMessage("Design", "CA1001:Types that own disposable fields should be disposable", Justification = "See NodeShare.")]
+internal sealed class Node : IPeerHandler
 {
     /// <summary>How often a node whose ports are all in use tries them again.</summary>
     private static readonly TimeSpan PortRetryInterval = TimeSpan.FromSeconds(1);
 
     private readonly TimeProvider _time;
+    private readonly SafeLogger _logger;
     private readonly TurnQueue _stops = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly PeerTransport _transport;
     private readonly TlsCredentials? _certificates;
@@ -59,7 +62,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         _folderPattern = BuildTool.Name is null && Options.Persistence.Folder is { } path ? Path.GetFullPath(path) : null;
         _tierFolder = BuildTool.Name is null && Options.DiskTier.Folder is { } tierPath ? Path.GetFullPath(tierPath) : null;
         HasStart = HasPort || _folderPattern is not null || _tierFolder is not null;
-        Logger = new SafeLogger((loggers ?? NullLoggerFactory.Instance).CreateLogger("DistCache"), Events);
+        _logger = new SafeLogger((loggers ?? NullLoggerFactory.Instance).CreateLogger("DistCache"), Events);
         IgnoredSettings.WarnOfOptions(Options, Logger);
         Isolation.WarnIfLocal(Options, Logger);
         MemoryBudgetCheck.Run(Options.Memory.SizeLimit, Logger);
@@ -127,7 +130,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
     public DistCacheOptions Options { get; }
 
-    public ILogger Logger { get; }
+    public ILogger Logger => _logger;
 
     /// <summary>The last lines that this node has logged.</summary>
     public RecentEvents Events { get; } = new();
@@ -140,6 +143,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
     /// <inheritdoc cref="PeerTransport.CountDataChannels"/>
     public (int Lean, int Libraries) CountDataChannels() => _transport.CountDataChannels();
+
+    /// <summary>From now on the node logs to the logger of another service provider.</summary>
+    public void LogTo(ILogger logger) => _logger.Redirect(logger);
 
     /// <summary>Opens the port and joins the cluster. A local cache only opens its folders, if it has any.</summary>
     /// <exception cref="PortTakenException">All ports are in use. Nothing has happened yet, so the node can be started again.</exception>
@@ -234,11 +240,14 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         await _transport.DisposeAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Makes a stopped node an empty local cache in memory. The node that replaces it needs the disk tier's folder.</summary>
-    public void GoOnAlone()
+    /// <summary>Empties a stopped node that another node replaces. That node needs the disk tier's folder.</summary>
+    public void MakeRoom()
     {
         Engine.Context.Store.Tier?.Dispose();
-        Engine.Lifecycle.GoOnAlone(NodeMembership.Alone(Options, _time));
+
+        // The second call removes entries that were being written during the first.
+        Engine.Context.Store.Clear();
+        Engine.Context.Store.Clear();
         Engine.Seams.TierDisk?.Dispose();
     }
 
@@ -250,14 +259,14 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     {
         Metrics.Nodes.Remove(this);
         _operations.Dispose();
-        Caches.Strict.Dispose();
+        Caches.Strict.Close();
         await StopAsync(TimeSpan.MaxValue).ConfigureAwait(false);
         Caches.EndSources();
         Engine.Dispose();
         FailureLog.StopListening(this);
     }
 
-    /// <summary>A host stops before its provider is disposed synchronously, so this normally does not block.</summary>
+    /// <summary>Does not block if the node has not started.</summary>
     public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
 
     /// <summary>True if other machines may reach the port and clients need not authenticate.</summary>

@@ -6,8 +6,8 @@ using Microsoft.Extensions.Options;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Creates the node of a service provider. Detects circular dependencies, such as a logging provider that needs the cache: the container
-/// cannot see through a factory, and would create one service inside the other until its threads wait for each other.
+/// Finds or creates the node of a service provider. Detects circular dependencies, such as a logging provider that needs the cache: the
+/// container cannot see through a factory, and would create one service inside the other until its threads wait for each other.
 /// </summary>
 internal static class NodeFactory
 {
@@ -15,8 +15,11 @@ internal static class NodeFactory
     [ThreadStatic]
     private static IServiceProvider? _current;
 
+    /// <summary>Tests of the node itself register this function to give the node their clock or their disk.</summary>
+    public delegate Node Substitute(IServiceProvider services);
+
     /// <exception cref="InvalidOperationException">The node needs a service that needs the node.</exception>
-    public static Node Create(IServiceProvider services)
+    public static NodeShare Create(IServiceProvider services)
     {
         // A service may create another provider with its own node, which is not a circular dependency.
         var outer = _current;
@@ -33,15 +36,13 @@ internal static class NodeFactory
         _current = services;
         try
         {
-            var node = new Node(
-                services.GetRequiredService<IOptions<DistCacheOptions>>(),
-                services.GetRequiredService<TimeProvider>(),
-                TimeProvider.System,
-                services.GetService<ILoggerFactory>(),
-                services.GetService<IHostEnvironment>()?.ApplicationName
+            var options = services.GetRequiredService<IOptions<DistCacheOptions>>();
+            var application = services.GetService<IHostEnvironment>()?.ApplicationName;
+            var settings = new NodeSettings(options.Value, services.GetRequiredService<TimeProvider>(), application);
+            return new NodeShare(services, settings, () =>
+                services.GetService<Substitute>()?.Invoke(services)
+                ?? new Node(options, settings.Time, TimeProvider.System, services.GetService<ILoggerFactory>(), application)
             );
-            AdminRegistration.AddResponder(node, services);
-            return node;
         }
         finally
         {

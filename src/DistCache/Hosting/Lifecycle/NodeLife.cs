@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Guarding;
@@ -6,20 +7,21 @@ namespace DistCache.Hosting;
 
 /// <summary>
 /// Decides when a node starts and stops. It starts with its host or at the first use of its cache, whichever comes first. It stops with the
-/// host, or when its service provider is disposed.
+/// host, or when its last service provider is disposed.
 /// <code>
 /// Starting → Joined    the host starts, or the cache is used
 /// Starting → PortTaken the host starts, or the cache is used, while other processes have all ports
 /// PortTaken → Joined   a port is free
 /// Starting → Unused    the host starts, but its application uses another cache
 /// Unused   → Starting  this cache is used after all
-/// Starting → Private   the cache is used, but another provider runs the node
-/// Private  → Starting  the provider's own host starts
-/// Joined   → Private   the host of another provider starts
-/// any      → Leaving   the host stops, or the provider is disposed
+/// Starting → Replaced  the cache is used, but <see cref="NodePlace"/> does not let this node run
+/// Replaced → Starting  this node may run after all, and has not run before
+/// Joined   → Replaced  a node with other settings takes the place
+/// any      → Leaving   the host stops, or the last provider is disposed
 /// </code>
 /// </summary>
-internal sealed class NodeLife : IAsyncDisposable, IDisposable
+[SuppressMessage("Design", "CA1001:Types that own disposable fields should be disposable", Justification = "See NodeShare.")]
+internal sealed class NodeLife
 {
     private const string StoppedBeforeJoin = "it was stopped before it had joined.";
 
@@ -37,6 +39,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     private volatile PortTakenException? _portTaken;
     private Task? _leave;
     private volatile bool _isGivenUp;
+    private bool _isDisposed;
     private bool _hasLoggedLocal;
 
     public NodeLife(Node node, NodePlace place, IEnumerable<ConfiguredSection> sections)
@@ -54,13 +57,10 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     /// <summary>The application, or a decorator, has resolved this cache.</summary>
     public bool IsCacheMade => _isCacheMade;
 
-    /// <summary>
-    /// The caches, without counting as their use. Services must take them from here and not from <see cref="Node"/>: until this object
-    /// exists, calls neither start the node nor wait for it.
-    /// </summary>
+    /// <summary>The caches, without counting as their use.</summary>
     public NodeCaches Caches => _node.Caches;
 
-    /// <summary>The node leaves or has left, with its own provider or for the host of another provider. It never starts again.</summary>
+    /// <summary>The node leaves or has left, with its providers or for another node. It never starts again.</summary>
     private bool IsEnding => _phase == NodePhase.Leaving || _isGivenUp;
 
     /// <summary>Returns the caches and marks them as used, so that the host starts the node.</summary>
@@ -90,7 +90,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     }
 
     /// <summary>
-    /// Starts the node with the host. If another provider runs a node, that node stops first. Completes when the node has joined, or when
+    /// Starts the node with the host. A node with other settings stops first. Completes when the node has joined, or when
     /// it has found all ports in use; the application starts in both cases. The start continues if the caller stops waiting.
     /// </summary>
     /// <exception cref="IOException">The port cannot be opened for another reason.</exception>
@@ -154,7 +154,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     {
         try
         {
-            // The host of another provider may be stopping this node at the same time.
+            // The node that replaces this node may be stopping this node at the same time.
             await EndOf(_step).ConfigureAwait(false);
             await _node.StopAsync(limit).ConfigureAwait(false);
         }
@@ -165,9 +165,15 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
         }
     }
 
-    public async ValueTask DisposeAsync()
+    /// <summary>Called when the host's provider or the last provider is disposed.</summary>
+    public async Task EndAsync()
     {
-        _node.Caches.Strict.Dispose();
+        lock (_lock)
+        {
+            _isDisposed = true;
+        }
+
+        _node.Caches.Strict.Close();
         try
         {
             await LeaveAsync(TimeSpan.MaxValue, CancellationToken.None).ConfigureAwait(false);
@@ -178,21 +184,21 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
         }
     }
 
-    public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
-
-    /// <summary>
-    /// Each call of the cache waits for this until the node has joined. If the host of another provider takes the node meanwhile, the call
-    /// continues with the local cache that remains.
-    /// </summary>
+    /// <summary>Each call of the cache waits for this until the node has joined. Fails if another node takes the place.</summary>
     private async Task WaitForCacheAsync()
     {
         try
         {
             await UseAsync().ConfigureAwait(false);
         }
-        catch (InvalidOperationException) when (_isGivenUp)
+        catch (NodeEndedException) when (_isGivenUp)
         {
-            await UseAsync().ConfigureAwait(false);
+            // The next exception names the successor.
+        }
+
+        if (_isGivenUp)
+        {
+            throw Replaced();
         }
     }
 
@@ -200,25 +206,13 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     {
         lock (_lock)
         {
-            if (!_node.HasStart)
-            {
-                return UseAsync();
-            }
-
             _isHosted = true;
-            var early = _place.TakeForHost(this);
-            if (_phase == NodePhase.Private && !IsEnding)
-            {
-                CloseGate();
-                _phase = NodePhase.Starting;
-            }
-
-            return UseAsync(early);
+            return UseAsync();
         }
     }
 
     /// <summary>Starts the node if necessary.</summary>
-    private Task UseAsync(NodeLife? early = null)
+    private Task UseAsync()
     {
         lock (_lock)
         {
@@ -227,43 +221,56 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
                 return _step;
             }
 
-            if (!_node.HasStart)
+            return _phase switch
             {
-                OpenGate(NodePhase.Joined);
-                LogLocalOnce(DescribeLocalCause());
-            }
-            else if (_phase == NodePhase.Leaving)
-            {
-                return Task.FromException(new NodeEndedException(StoppedBeforeJoin));
-            }
-            else if (_phase == NodePhase.PortTaken)
-            {
-                return Task.FromException(_portTaken!);
-            }
-            else if (_phase is not (NodePhase.Starting or NodePhase.Unused))
-            {
-                return Task.CompletedTask;
-            }
-            else if (_isHosted || _place.TryTake(this))
-            {
-                _phase = NodePhase.Starting;
-                return Begin(() => JoinAsync(early));
-            }
-            else
-            {
-                OpenGate(NodePhase.Private);
-                Log.PrivateCache(_node.Logger);
-            }
-
-            return Task.CompletedTask;
+                NodePhase.Leaving => Task.FromException(new NodeEndedException(StoppedBeforeJoin)),
+                NodePhase.PortTaken => Task.FromException(_portTaken!),
+                _ when _isGivenUp || _node.Gate.IsOpen => Task.CompletedTask,
+                _ => TakePlaceLocked(),
+            };
         }
     }
 
-    private async Task JoinAsync(NodeLife? early)
+    private Task TakePlaceLocked()
+    {
+        if (!_place.TryTake(this, out var replaced))
+        {
+            if (_phase != NodePhase.Replaced && _place.Runner is not null)
+            {
+                Log.ProvidersDiffer(_node.Logger);
+            }
+
+            _phase = NodePhase.Replaced;
+            return Task.FromException(Replaced());
+        }
+
+        if (!_node.HasStart)
+        {
+            LogLocalOnce(DescribeLocalCause());
+            if (replaced is null)
+            {
+                OpenGate();
+                return Task.CompletedTask;
+            }
+        }
+
+        _phase = NodePhase.Starting;
+        return Begin(() => JoinAsync(replaced));
+    }
+
+    private NodeEndedException Replaced() =>
+        _place.Runner is { } runner && runner != this
+            ? new("a service provider with other settings runs the node of these registrations. Resolve the cache from host.Services.")
+            {
+                Successor = runner.Use().Distributed,
+            }
+            : new("the node of these registrations has stopped.");
+
+    private async Task JoinAsync(NodeLife? replaced)
     {
         try
         {
-            await (early?.GiveUpAsync() ?? Task.CompletedTask).ConfigureAwait(false);
+            await (replaced?.GiveUpAsync() ?? Task.CompletedTask).ConfigureAwait(false);
             await _node.StartAsync(_ending.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException exception) when (_ending.IsCancellationRequested)
@@ -290,7 +297,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
         {
             if (!IsEnding)
             {
-                OpenGate(NodePhase.Joined);
+                OpenGate();
             }
         }
     }
@@ -326,22 +333,19 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
                     return;
                 }
 
-                attempt = _step.IsCompleted ? Begin(() => JoinAsync(early: null)) : _step;
+                attempt = _step.IsCompleted ? Begin(() => JoinAsync(replaced: null)) : _step;
             }
 
             await EndOf(attempt).ConfigureAwait(false);
         }
     }
 
-    /// <summary>
-    /// Called when the host of another provider starts. This node hands over its entries and closes its port. Its cache continues as an
-    /// empty local one.
-    /// </summary>
+    /// <summary>Called when another node takes the place. This node hands over its entries, and takes no more calls.</summary>
     private Task GiveUpAsync()
     {
         lock (_lock)
         {
-            if (IsEnding)
+            if (IsEnding || _isDisposed)
             {
                 // This node is stopping already. Wait for that, because the other node may need the same port.
                 return _hasEnded.Task;
@@ -356,12 +360,9 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
                 await EndOf(step).ConfigureAwait(false);
                 await _node.LeaveAsync(TimeSpan.MaxValue, CancellationToken.None).ConfigureAwait(false);
                 await _node.StopAsync(TimeSpan.MaxValue).ConfigureAwait(false);
-                _node.GoOnAlone();
-                lock (_lock)
-                {
-                    OpenGate(NodePhase.Private);
-                    Log.PrivateCache(_node.Logger);
-                }
+                _node.MakeRoom();
+                _phase = NodePhase.Replaced;
+                Log.ProvidersDiffer(_node.Logger);
             });
         }
     }
@@ -423,9 +424,9 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
 
     private void CloseGate() => _node.Gate.Close(WaitForCacheAsync);
 
-    private void OpenGate(NodePhase phase)
+    private void OpenGate()
     {
-        _phase = phase;
+        _phase = NodePhase.Joined;
         _node.Gate.Open();
     }
 }

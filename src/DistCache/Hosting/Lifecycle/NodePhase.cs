@@ -1,8 +1,8 @@
 namespace DistCache.Hosting;
 
 /// <summary>
-/// What a service provider does with its node. <see cref="NodeLife"/> describes the transitions. The state of the node itself is its
-/// <see cref="Engine.EngineState"/>: the engine of a private cache, for example, may have stopped or may never have started.
+/// What the service providers do with their node. <see cref="NodeLife"/> describes the transitions. The state of the node itself is its
+/// <see cref="Engine.EngineState"/>: the engine of a replaced node, for example, may have stopped or may never have started.
 /// </summary>
 internal enum NodePhase
 {
@@ -24,6 +24,6 @@ internal enum NodePhase
     /// </summary>
     Unused,
 
-    /// <summary>Another service provider, built from the same registrations, runs the node. The cache of this provider is local.</summary>
-    Private,
+    /// <summary>A provider with other settings runs the node of these registrations, or their host is disposed.</summary>
+    Replaced,
 }

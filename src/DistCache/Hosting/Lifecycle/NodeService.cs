@@ -12,9 +12,11 @@ namespace DistCache.Hosting;
 /// Starts and stops the node with the host. The node joins before the application's services start, hands over its entries while the host
 /// is stopping, and closes its port after everything else has stopped. Hosts that only support <see cref="IHostedService"/>, such as
 /// <c>WebHost</c>, do this when the hosted services start and stop. A stop may continue on the thread that reads a peer's connection. Each
-/// step therefore yields at its end, because application code that follows may block.
+/// step therefore yields at its end, because application code that follows may block. In a copy of the host's container this service
+/// does nothing.
 /// </summary>
-internal sealed class NodeService(NodeLife node, IServiceProvider services, IOptions<HostOptions> hostOptions) : IHostedLifecycleService
+internal sealed class NodeService(NodeShare share, NodeLife node, IServiceProvider services, IOptions<HostOptions> hostOptions)
+    : IHostedLifecycleService
 {
     /// <summary>
     /// The hand-over ends up to this long before the host's shutdown timeout, so that the node can report its result and close.
@@ -39,6 +41,11 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
     /// </summary>
     public async Task StoppingAsync(CancellationToken cancellationToken)
     {
+        if (!share.IsHost)
+        {
+            return;
+        }
+
         await node.LeaveAsync(Allowed / 2, cancellationToken).ConfigureAwait(false);
         await Task.Yield();
     }
@@ -66,6 +73,11 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
     /// </summary>
     public async Task StoppedAsync(CancellationToken cancellationToken)
     {
+        if (!share.IsHost)
+        {
+            return;
+        }
+
         var reserve = Allowed / 10 < LongestReserve ? Allowed / 10 : LongestReserve;
         await node.FinishHandOverAsync(Allowed - reserve, cancellationToken).ConfigureAwait(false);
         await node.StopAsync(Allowed / 4).ConfigureAwait(false);
@@ -78,6 +90,11 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
 
     private async Task JoinAsync(CancellationToken cancellationToken)
     {
+        if (!share.TryHost(_hasLifecycle))
+        {
+            return;
+        }
+
         if (!await IsCacheUsedAsync().ConfigureAwait(false) && services.GetService<HasFeature>() is null)
         {
             node.LeaveUnused();

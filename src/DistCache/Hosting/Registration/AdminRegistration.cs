@@ -8,14 +8,14 @@ namespace DistCache.Hosting;
 /// <summary>Assembles both sides of an operator's jobs: a <see cref="DistCacheAdmin"/>, and the responder in each node.</summary>
 internal static class AdminRegistration
 {
-    public static void AddResponder(Node node, IServiceProvider services)
+    public static void AddResponder(Node node, Func<IServiceProvider> services)
     {
         var engine = node.Engine;
         var details = new OwnDetails(
             node.Options,
             engine.Topology,
             node.Admission,
-            () => DistCacheHealthChecksBuilderExtensions.CreateCheck(services),
+            () => DistCacheHealthChecksBuilderExtensions.CreateCheck(services()),
             engine.Locks,
             engine.Restart,
             engine.Context.Routing.Absent,
@@ -53,7 +53,7 @@ internal static class AdminRegistration
         // Without the name of an application, members with the default cluster name do not take the visitor for a second application.
         var node = new Node(options, TimeProvider.System, TimeProvider.System, application: "");
         var (cluster, seams) = (node.Options.Cluster, node.Engine.Seams);
-        return new DistCacheAdmin(new VisitorLink(cluster.Seeds, seams.Transport), cluster.Name, seams.Clock, seams.Time, node);
+        return new DistCacheAdmin(new VisitorLink(cluster.Seeds, seams.Transport), cluster.Name, seams.Clock, seams.Time, node.Dispose);
     }
 
     /// <summary>A member's section may configure features that a visitor lacks. Strict would refuse those settings as unused.</summary>

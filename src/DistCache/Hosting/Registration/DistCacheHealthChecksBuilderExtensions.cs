@@ -1,8 +1,6 @@
-using DistCache;
 using DistCache.Hosting;
 using DistCache.Sources;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Microsoft.Extensions.Options;
 
 namespace Microsoft.Extensions.DependencyInjection;
 
@@ -58,7 +56,7 @@ public static class DistCacheHealthChecksBuilderExtensions
             node.Imbalance,
             services.GetRequiredService<NodeLife>(),
             services.GetServices<ISource>(),
-            services.GetRequiredService<IOptions<DistCacheOptions>>()
+            Options.Options.Create(node.Options)
         );
     }
 }

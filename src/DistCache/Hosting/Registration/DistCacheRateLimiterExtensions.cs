@@ -19,7 +19,7 @@ public static class DistCacheRateLimiterExtensions
     public static IServiceCollection AddDistCacheRateLimiter(this IServiceCollection services)
     {
         ArgumentNullException.ThrowIfNull(services);
-        if (services.Any(static service => service.ServiceType == typeof(PermitSource)))
+        if (services.Any(static service => service.ServiceType == typeof(DistCacheRateLimiters)))
         {
             return services;
         }
@@ -27,17 +27,23 @@ public static class DistCacheRateLimiterExtensions
         services.EnsureNode();
         services.AddSingleton(static provider =>
         {
-            provider.GetRequiredService<NodeLife>().Use();
-            var engine = provider.GetRequiredService<Node>().Engine;
-            var (options, seams) = (engine.Options.Replication, engine.Seams);
-            return new PermitSource(engine.Entries, engine.Topology, options, seams.LifetimeTime, seams.Logger);
+            // While the cluster does not answer, each node allows its share of a limit once, and not once for each provider.
+            var shared = provider.GetRequiredService<NodeShare>().Shared;
+            return shared.GetPart(typeof(DistCacheRateLimiters), () =>
+            {
+                shared.Life.Use();
+                var engine = shared.Node.Engine;
+                var (options, seams) = (engine.Options.Replication, engine.Seams);
+                var source = new PermitSource(engine.Entries, engine.Topology, options, seams.LifetimeTime, seams.Logger);
+                shared.CloseWithNode(source.Dispose);
+                return new DistCacheRateLimiters(source);
+            });
         });
-        services.AddSingleton(static provider => new DistCacheRateLimiters(provider.GetRequiredService<PermitSource>()));
 
-        // Resolving the source with the middleware's options lets it count the members from the start, and not from the first request.
+        // Resolving the limiters with the middleware's options lets them count the members from the start, and not from the first request.
         services
             .AddOptions<RateLimiterOptions>()
-            .PostConfigure<PermitSource>(
+            .PostConfigure<DistCacheRateLimiters>(
                 static (options, _) => options.GlobalLimiter = options.GlobalLimiter is { } global ? new SingleCountLimiter(global) : null
             );
         return services;

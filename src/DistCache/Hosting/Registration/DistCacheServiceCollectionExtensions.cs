@@ -24,6 +24,7 @@ public static class DistCacheServiceCollectionExtensions
     /// <remarks>
     /// This call replaces any other <see cref="IDistributedCache"/> that was registered before it, but keeps a decorator of this cache.
     /// The calls that add a feature, such as <c>AddDistCacheHybridCache</c>, replace only <see cref="MemoryDistributedCache"/>.
+    /// Containers that are copied from these registrations, for example one for each tenant, share the node and its keys.
     /// </remarks>
     /// <param name="services">The services of the application. Several calls add one node.</param>
     /// <returns>A builder for additions to the node.</returns>
@@ -304,17 +305,18 @@ public static class DistCacheServiceCollectionExtensions
             ServiceDescriptor.Singleton<IPostConfigureOptions<HealthCheckServiceOptions>, ReadinessCheck.Registration>()
         );
         services.TryAddSingleton(TimeProvider.System);
-        services.TryAddSingleton(new NodePlace());
+        services.TryAddSingleton(new NodePlace(services));
         services.TryAddSingleton(NodeFactory.Create);
-        services.TryAddSingleton<NodeLife>();
+        services.TryAddSingleton(static provider => provider.GetRequiredService<NodeShare>().Shared.Node);
+        services.TryAddSingleton(static provider => provider.GetRequiredService<NodeShare>().Shared.Life);
         services.TryAddSingleton(static provider => provider.GetRequiredService<NodeLife>().Caches.Cluster);
         services.TryAddSingleton(AdminRegistration.CreateForMember);
         services.TryAddSingleton(static provider =>
-            provider.GetRequiredService<NodeLife>().Caches.Entrance with
-            {
-                MarkUsed = () => provider.GetRequiredService<NodeLife>().Use(),
-            }
-        );
+        {
+            var share = provider.GetRequiredService<NodeShare>();
+            var life = share.Shared.Life;
+            return life.Caches.Entrance with { MarkUsed = () => life.Use(), Share = share };
+        });
         services.TryAddSingleton<IDistCache>(static provider => ItemsRegistration.Create(provider, keyPrefix: ""));
         services.TryAddSingleton(HybridRegistration.CreateSerializers);
         services.TryAddSingleton(static provider => new LossWarning(provider.GetRequiredService<Node>().Logger));

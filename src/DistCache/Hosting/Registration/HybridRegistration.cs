@@ -16,13 +16,16 @@ internal static class HybridRegistration
 
     public static ClusterHybridCache Create(IServiceProvider provider, string? serviceKey)
     {
-        var store = provider.GetRequiredService<NodeLife>().Use().Hybrid;
+        var shared = provider.GetRequiredService<NodeShare>().Shared;
+        var store = shared.Life.Use().Hybrid;
+        var prefix = serviceKey is null ? KeySpaces.Hybrid.Text : $"{KeySpaces.KeyedHybrid.Text}{serviceKey}{End}";
         return new ClusterHybridCache(
             store,
             SerializersOf(provider),
-            serviceKey is null ? KeySpaces.Hybrid.Text : $"{KeySpaces.KeyedHybrid.Text}{serviceKey}{End}",
+            prefix,
             provider.GetRequiredService<LossWarning>(),
-            HybridSettingsReader.Read(provider, serviceKey ?? Options.DefaultName, store.Options, store.Logger)
+            HybridSettingsReader.Read(provider, serviceKey ?? Options.DefaultName, store.Options, store.Logger),
+            shared.GetPart((typeof(LocalTables), prefix), () => new LocalTables(store, prefix))
         );
     }
 

@@ -45,14 +45,25 @@ internal sealed record SourceRegistration(string Name, Type Cache)
             }
         }
 
-        services.AddSingleton(new SourceRegistration(name, typeof(SourcedCache<TKey, TValue>)));
+        var registration = new SourceRegistration(name, typeof(SourcedCache<TKey, TValue>));
+        services.AddSingleton(registration);
         services.AddSingleton(provider =>
         {
-            var calls = new SourceCalls<TKey, TValue>(provider.GetRequiredService<IServiceScopeFactory>(), load, save, delete);
-            return provider
-                .GetRequiredService<NodeLife>()
-                .Use()
-                .AddSource(name, calls, options, HybridRegistration.SerializersOf(provider));
+            // A node has one writer for each source: a second writer would take the first one's records for abandoned.
+            var share = provider.GetRequiredService<NodeShare>();
+            return share.Inherits(service => ReferenceEquals(service.ImplementationInstance, registration))
+                ? share.Shared.GetPart(registration, () => Create(share.Shared))
+                : Create(share.Scopes);
+
+            SourcedCache<TKey, TValue> Create(IServiceScopeFactory scopes) =>
+                share
+                    .Shared.Life.Use()
+                    .AddSource(
+                        name,
+                        new SourceCalls<TKey, TValue>(scopes, load, save, delete),
+                        options,
+                        HybridRegistration.SerializersOf(provider)
+                    );
         });
         services.AddSingleton<ISource>(static provider => provider.GetRequiredService<SourcedCache<TKey, TValue>>());
     }

@@ -13,11 +13,13 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
     private readonly HostOptions _host;
     private readonly bool _isNeeded;
     private readonly SourceRecovery _recovery;
+    private readonly NodeShare _share;
     private readonly Node _node;
     private bool _hasLifecycle;
 
-    public SourceService(IEnumerable<ISource> sources, Node node, IOptions<HostOptions> host)
+    public SourceService(IEnumerable<ISource> sources, NodeShare share, Node node, IOptions<HostOptions> host)
     {
+        _share = share;
         (_node, _host, _isNeeded) = (node, host.Value, node.HasStart || sources.Any());
         _recovery = new SourceRecovery(sources, node.Caches.AbandonedWrites, TimeProvider.System, node.Logger);
     }
@@ -32,7 +34,7 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
 
     public Task StartedAsync(CancellationToken cancellationToken)
     {
-        if (_isNeeded)
+        if (_isNeeded && _share.TryHost(_hasLifecycle))
         {
             _recovery.Start();
         }
@@ -42,6 +44,12 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
 
     public Task StoppingAsync(CancellationToken cancellationToken)
     {
+        if (!_share.IsHost)
+        {
+            // A copy of the host's container shares the sources, which go on running.
+            return Task.CompletedTask;
+        }
+
         _node.NoteStop();
         return _recovery.StopAsync(_host.ShutdownTimeout, cancellationToken);
     }

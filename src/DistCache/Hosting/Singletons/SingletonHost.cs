@@ -12,13 +12,14 @@ internal sealed class SingletonHost : IHostedLifecycleService, IDisposable, IAsy
 {
     private readonly CancellationTokenSource _stopping = new();
     private readonly TimeSpan _shutdownTimeout;
-    private readonly SingletonRunner[] _runners;
+    private readonly NodeShare _share;
+    private SingletonRunner[] _runners;
     private Task _running = Task.CompletedTask;
     private bool _hasLifecycle;
 
     public SingletonHost(
         IEnumerable<SingletonRegistration> registrations,
-        NodeLife life,
+        NodeShare share,
         Node node,
         IServiceProvider services,
         IOptions<HostOptions> host
@@ -27,18 +28,28 @@ internal sealed class SingletonHost : IHostedLifecycleService, IDisposable, IAsy
         // Without a usable limit the default of 30 s applies, so that a service which never stops does not block the stop for ever.
         var (allowed, usual) = (host.Value.ShutdownTimeout, new HostOptions().ShutdownTimeout);
         _shutdownTimeout = allowed == Timeout.InfiniteTimeSpan || allowed > TimeSpan.FromDays(1) ? usual : allowed;
-        var caches = life.Use();
+        _share = share;
+        var caches = share.Shared.Life.Use();
         _runners = [.. registrations.Select(one => new SingletonRunner(one, caches.Items, services, _shutdownTimeout, node.Logger))];
-        Array.ForEach(_runners, caches.Singletons.Enqueue);
     }
 
     public Task StartingAsync(CancellationToken cancellationToken)
     {
         _hasLifecycle = true;
+        ChooseRunners();
         return Task.CompletedTask;
     }
 
-    public Task StartAsync(CancellationToken cancellationToken) => _hasLifecycle ? Task.CompletedTask : StartedAsync(cancellationToken);
+    public Task StartAsync(CancellationToken cancellationToken)
+    {
+        if (_hasLifecycle)
+        {
+            return Task.CompletedTask;
+        }
+
+        ChooseRunners();
+        return StartedAsync(cancellationToken);
+    }
 
     public Task StartedAsync(CancellationToken cancellationToken)
     {
@@ -75,6 +86,21 @@ internal sealed class SingletonHost : IHostedLifecycleService, IDisposable, IAsy
 
     /// <summary>Only a provider without a host is disposed synchronously.</summary>
     public void Dispose() => _stopping.CancelAsync().Forget();
+
+    /// <summary>A copy of the host's container runs only the singletons that were added to the copy.</summary>
+    private void ChooseRunners()
+    {
+        if (_share.TryHost(_hasLifecycle))
+        {
+            Array.ForEach(_runners, _share.Shared.Life.Caches.Singletons.Enqueue);
+        }
+        else
+        {
+            _runners = Array.FindAll(_runners, runner =>
+                !_share.Inherits(service => ReferenceEquals(service.ImplementationInstance, runner.Registration))
+            );
+        }
+    }
 
     private async Task StopRunnersAsync(TimeSpan limit, CancellationToken cancellationToken)
     {

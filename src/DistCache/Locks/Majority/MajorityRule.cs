@@ -111,9 +111,6 @@ internal sealed class MajorityRule
             && _calls.Candidates.Any(server => server.Name != _context.Routing.Members.Self.Name);
     }
 
-    /// <summary>The stopped node becomes a private cache, whose locks concern no other node.</summary>
-    public void GoOnAlone() => _applies = false;
-
     public PeerReply Handle(NodeIdentity from, VoterStateRequest request)
     {
         if (!_hasStarted)

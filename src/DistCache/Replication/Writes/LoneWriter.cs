@@ -40,8 +40,6 @@ internal sealed class LoneWriter(
     /// <summary>From now on each write goes to <see cref="WriteCoordinator"/>.</summary>
     public void Close() => _isClosed = true;
 
-    public void Reopen() => _isClosed = false;
-
     public LoneWrite Set(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
         Write(key, value, expiration, EntryFlags.None);
 

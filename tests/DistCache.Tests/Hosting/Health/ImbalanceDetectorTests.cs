@@ -113,7 +113,13 @@ internal sealed class ImbalanceDetectorTests : IDisposable
     public async Task Health_OfAnUnevenNode_IsGoodAndSaysIt(CancellationToken token)
     {
         var services = new ServiceCollection().AddLogging();
-        services.AddSingleton(provider => new Node(provider.GetRequiredService<IOptions<DistCacheOptions>>(), _time, _time)).AddDistCache();
+        services
+            .AddSingleton<NodeFactory.Substitute>(provider => new Node(
+                provider.GetRequiredService<IOptions<DistCacheOptions>>(),
+                _time,
+                _time
+            ))
+            .AddDistCache();
         services.AddHealthChecks().AddDistCache();
         await using var provider = services.BuildServiceProvider();
         Judge(provider.GetRequiredService<Node>().Imbalance, minutes: 11, slots: 2, Average, Average);

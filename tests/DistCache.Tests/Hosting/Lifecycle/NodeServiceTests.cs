@@ -21,7 +21,11 @@ public sealed class NodeServiceTests
         var time = new ManualTime();
         var allowed = allowedSeconds < 0 ? Timeout.InfiniteTimeSpan : TimeSpan.FromSeconds(allowedSeconds);
         await using var services = new ServiceCollection()
-            .AddSingleton(provider => new Node(provider.GetRequiredService<IOptions<DistCacheOptions>>(), time, time))
+            .AddSingleton<NodeFactory.Substitute>(provider => new Node(
+                provider.GetRequiredService<IOptions<DistCacheOptions>>(),
+                time,
+                time
+            ))
             .Configure<HostOptions>(host => host.ShutdownTimeout = allowed)
             .AddDistCache(options => options.Cluster.Listen = "127.0.0.1:0")
             .Services.BuildServiceProvider();

@@ -147,6 +147,36 @@ internal sealed class ProgramShapeTests
     }
 
     [Test]
+    public async Task EntryPoint_OfACopiedContainer_ReachesTheCluster([Values] bool isUsedBeforeTheStart, CancellationToken token)
+    {
+        IServiceCollection registrations = null!;
+        using var host = BuildHost(_other.Services.Address(), add: services => AddFeatures(registrations = services));
+        await using var lasting = registrations.Copy().BuildServiceProvider();
+        List<string> failures = [];
+        await (isUsedBeforeTheStart ? TryAllAsync(lasting) : Task.CompletedTask);
+        await host.StartAsync(token);
+
+        await using (var brief = registrations.Copy().Copy().BuildServiceProvider())
+        {
+            await TryAllAsync(brief);
+        }
+
+        await TryAllAsync(lasting);
+        await TryAllAsync(host.Services);
+        Assert.That(failures, Is.Empty);
+        Assert.That(_other.Services.View().Members, Has.Length.EqualTo(2));
+        await host.StopAsync(token);
+
+        async Task TryAllAsync(IServiceProvider services)
+        {
+            foreach (var (name, entryPoint) in _entryPoints)
+            {
+                failures.AddRange(await TryAsync(name, entryPoint, services, mayThrow: false));
+            }
+        }
+    }
+
+    [Test]
     public async Task Subscription_AsTheFirstUse_StartsTheNode([Values] bool isWatch)
     {
         await using var own = new ServiceCollection().AddNode(_other.Services.Address()).BuildServiceProvider();

@@ -1,21 +1,23 @@
 using System.Net;
 using System.Net.Sockets;
 using DistCache.Tests.Membership;
+using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
+using NUnit.Framework.Constraints;
 using static DistCache.Tests.Hosting.NodeRegistration;
 
 namespace DistCache.Tests.Hosting;
 
-/// <summary>Of the providers that are built from the same registrations one has the node; registrations of their own make nodes of their own.</summary>
+/// <summary>Providers from the same registrations whose settings differ: the host's settings apply. Separate registrations are separate nodes.</summary>
 [CancelAfter(Patience.Milliseconds)]
 public sealed class SeveralProvidersTests
 {
     /// <summary>Where a port is opened again nothing else may take it in between.</summary>
     private const string OwnAddress = "127.0.0.3:0";
 
-    private const string Warning = "The cache of this service provider is private";
+    private const string Warning = "have different DistCacheOptions";
 
     [Test]
     public async Task Hosts_WithRegistrationsOfTheirOwn_AreNodesOfTheirOwn(CancellationToken token)
@@ -34,28 +36,54 @@ public sealed class SeveralProvidersTests
     }
 
     [Test]
-    public async Task Provider_BesideARunningHost_HasAPrivateCacheAndWarnsOnce(CancellationToken token)
+    public async Task Provider_WithOtherOptionsBesideARunningHost_SharesItsNodeAndWarnsOnce(CancellationToken token)
     {
         var log = new LineLogger();
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddNode(seed: null, log);
-        await using var beside = builder.Services.BuildServiceProvider();
+        await using var first = builder.Services.BuildServiceProvider();
+        await using var second = builder.Services.BuildServiceProvider();
+        builder.Services.AddDistCache(static options => options.Cluster.Zone = "west");
+        using var host = builder.Build();
+        await host.StartAsync(token);
+
+        await first.Cache().SetAsync("key", [2], Forever, token);
+
+        Assert.That(second.Cache().Get("key"), Is.EqualTo(new byte[] { 2 }));
+        Assert.That(await host.Services.Cache().GetAsync("key", token), Is.EqualTo(new byte[] { 2 }));
+        Assert.That(log.Lines, Has.Exactly(1).Contains(Warning));
+        await host.StopAsync(token);
+    }
+
+    [Test]
+    public async Task Provider_WhoseNodeWasReplaced_ForwardsPlainCallsAndRefusesOthers(
+        [Values] bool listens,
+        [Values] bool wasUsed,
+        CancellationToken token
+    )
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder
+            .Services.AddDistCacheHybridCache()
+            .AddNode(seed: null, configure: options =>
+                (options.Cluster.Listen, options.Replication.OnReadFailure) = (listens ? options.Cluster.Listen : null, OnReadFailure.Miss)
+            );
+        await using var early = builder.Services.BuildServiceProvider();
+        var (items, hybrid) = (early.GetRequiredService<IDistCache>(), early.GetRequiredService<HybridCache>());
+        await (wasUsed ? early.Cache().GetAsync("key", token) : Task.CompletedTask);
+        builder.Services.AddDistCache(static options => options.Memory.MaximumKeyBytes = 1000);
         using var host = builder.Build();
         await host.StartAsync(token);
         await host.Services.Cache().SetAsync("key", [1], Forever, token);
-        Assert.That(log.Lines, Has.None.Contains(Warning), "before its first use");
 
-        Assert.That(await beside.Cache().GetAsync("key", token), Is.Null);
-        await beside.Cache().SetAsync("key", [2], Forever, token);
+        Assert.That(early.Cache().Get("key"), Is.EqualTo(new byte[] { 1 }));
+        await early.Cache().RemoveAsync("key", token);
 
-        Assert.That(beside.Cache().Get("key"), Is.EqualTo(new byte[] { 2 }));
-        Assert.That(await host.Services.Cache().GetAsync("key", token), Is.EqualTo(new byte[] { 1 }));
-        Assert.That(beside.Listens(), Is.False);
-        Assert.That((await beside.HealthAsync(token)).Status, Is.EqualTo(HealthStatus.Degraded));
-        Assert.That(
-            log.Lines.Where(line => line.Contains(Warning, StringComparison.Ordinal)),
-            Has.Exactly(1).Items.And.All.Contains("host.Services")
-        );
+        Assert.That(await host.Services.Cache().GetAsync("key", token), Is.Null);
+        static IResolveConstraint IsRefused() => Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("host.Services");
+        await Assert.ThatAsync(() => items.IncrementAsync("count", cancellationToken: token).AsTask(), IsRefused());
+        await Assert.ThatAsync(() => hybrid.RemoveByTagAsync("tag", token).AsTask(), IsRefused());
+        Assert.That((await early.HealthAsync(token)).Status, Is.EqualTo(HealthStatus.Degraded));
         await host.StopAsync(token);
     }
 
@@ -88,10 +116,8 @@ public sealed class SeveralProvidersTests
             "what was written before was handed over"
         );
         Assert.That(log.Lines.Where(line => line.Contains(Warning, StringComparison.Ordinal)), Has.Exactly(1).Items);
-        Assert.That(early.Cache().Get("key"), Is.Null);
         early.Cache().Set("key", [2], Forever);
-        Assert.That(early.Cache().Get("key"), Is.EqualTo(new byte[] { 2 }), "it goes on as a local one");
-        Assert.That(await host.Services.Cache().GetAsync("key", token), Is.EqualTo(new byte[] { 1 }));
+        Assert.That(await other.Services.Cache().GetAsync("key", token), Is.EqualTo(new byte[] { 2 }));
         await host.StopAsync(token);
         await other.StopAsync(token);
         Directory.Delete(folder, recursive: true);
@@ -140,7 +166,7 @@ public sealed class SeveralProvidersTests
         await host.StopAsync(token);
     }
 
-    /// <summary>It goes on with the private cache that remains there.</summary>
+    /// <summary>The read goes on at the host's node.</summary>
     [Test]
     public async Task Read_WhoseNodeAHostTakesWhileItJoins_IsAnswered([Values] bool blocks, CancellationToken token)
     {
@@ -161,24 +187,22 @@ public sealed class SeveralProvidersTests
         await host.StopAsync(token);
     }
 
-    /// <summary>Used before its host starts, while another provider had the node: from then on it is the node.</summary>
     [Test]
-    public async Task Host_WhoseCacheWasPrivateBeforeItsStart_TakesTheNode(CancellationToken token)
+    public async Task Host_UsedBeforeItsStartWhileAnEarlyProviderRuns_TakesTheNodeAtOnce(CancellationToken token)
     {
         using var other = BuildHost(seed: null);
         await other.StartAsync(token);
-        await other.Services.Cache().SetAsync("user", Bytes("42"), Forever, token);
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddNode(other.Services.Address());
         await using var early = builder.Services.BuildServiceProvider();
-        using var host = builder.Build();
         await early.Cache().GetAsync("user", token);
-        Assert.That(await host.Services.Cache().GetAsync("user", token), Is.Null);
+        builder.Services.AddDistCacheHybridCache();
+        using var host = builder.Build();
 
+        await host.Services.GetRequiredService<IDistCache>().SetAsync("user", Bytes("42").AsMemory(), cancellationToken: token);
+
+        Assert.That(await other.Services.Cache().GetAsync("user", token), Is.EqualTo(Bytes("42")));
         await host.StartAsync(token);
-
-        Assert.That(await host.Services.Cache().GetAsync("user", token), Is.EqualTo(Bytes("42")));
-        Assert.That(host.Services.Listens());
         await host.StopAsync(token);
         await other.StopAsync(token);
     }

@@ -72,16 +72,20 @@ internal sealed class TierFileTests : TierTest
     {
         IServiceCollection registrations = null!;
         var host = Build(hasPort ? Listen : null, services => registrations = services);
-        await using var early = registrations.BuildServiceProvider();
+
+        // With equal options the host would share the node.
+        await using var early = registrations
+            .Copy()
+            .Configure<DistCacheOptions>(static options => options.Memory.MaximumKeyBytes = 1000)
+            .BuildServiceProvider();
         await PushToDiskAsync(early, "flood:0");
 
         await host.StartAsync();
         await FloodAsync(host.Services);
-        await FloodAsync(early);
 
         Assert.That(await CountHitsAsync(host.Services), Is.EqualTo(FloodCount));
         Assert.That((await host.Services.HealthAsync(default)).Status, Is.EqualTo(HealthStatus.Healthy));
-        Assert.That(await CountHitsAsync(early), Is.InRange(1, FloodCount / 2), "The private cache has only its memory.");
+        Assert.That(await CountHitsAsync(early), Is.EqualTo(FloodCount));
     }
 
     [Test]

@@ -1,0 +1,39 @@
+using System.Collections;
+
+namespace DistCache.Hosting;
+
+/// <summary>What a node takes from a service provider when it is created, and cannot change later.</summary>
+/// <param name="Options">The validated options.</param>
+/// <param name="Time">The application's clock.</param>
+/// <param name="Application">The application's name; null for that of the program.</param>
+internal sealed record NodeSettings(DistCacheOptions Options, TimeProvider Time, string? Application)
+{
+    /// <summary>Whether both providers would create the same node.</summary>
+    public bool Matches(NodeSettings other) => Time == other.Time && Application == other.Application && HasOptionsOf(other);
+
+    /// <summary>Each provider creates its own options, and with them its own closures. So functions are compared by their code.</summary>
+    public bool HasOptionsOf(NodeSettings other) => ListValues(Options).SequenceEqual(ListValues(other.Options));
+
+    private static IEnumerable<object?> ListValues(DistCacheOptions options) =>
+        [
+            .. ListPublicValues("", options),
+            .. options.Memory.PrefixesOfKeyedCaches,
+            options.HasHybridCache,
+            options.Cluster.SeedFinder?.Method,
+            options.Cluster.Tls.Provider?.Method,
+            .. options.Cluster.Tls.GivenAuthorities().Select(static authority => authority.Thumbprint),
+        ];
+
+    private static IEnumerable<object?> ListPublicValues(string section, object options) =>
+        OptionKeys
+            .Sections[section]
+            .SelectMany(option =>
+                option.GetValue(options) switch
+                {
+                    IList list => [list.Count, .. list],
+                    { } nested when OptionKeys.Join(section, option.Name) is var path && OptionKeys.Sections.ContainsKey(path) =>
+                        ListPublicValues(path, nested),
+                    var value => [value],
+                }
+            );
+}
