@@ -1,3 +1,5 @@
+using System.Diagnostics.CodeAnalysis;
+
 namespace DistCache.ClusterTests;
 
 /// <summary>Visitors of a web application whose instances run release 0.4 and today's release.</summary>
@@ -12,6 +14,8 @@ internal sealed class MixedVisitorTests : ClusterTest
     {
         Timeout = Wait.DefaultTimeout,
     };
+
+    [SuppressMessage("Structure", "NUnit1032", Justification = "The base class disposes the clusters that it has created.")]
     private Cluster _cluster = null!;
 
     [OneTimeTearDown]

@@ -70,6 +70,14 @@ internal static partial class Log
     public static partial void SessionChangesDropped(ILogger logger);
 
     [LoggerMessage(
+        684,
+        LogLevel.Information,
+        "SignInAsync with the scheme {Scheme} has set no cookie, because the sign-in that its request came with has ended or has got new "
+            + "credentials meanwhile. To sign the user in regardless, call SignOutAsync first."
+    )]
+    public static partial void SignInOvertaken(ILogger logger, string scheme);
+
+    [LoggerMessage(
         685,
         LogLevel.Warning,
         "A stored authentication ticket cannot be decrypted, so its visitor is not signed in. "
@@ -101,4 +109,12 @@ internal static partial class Log
             + "Reported at most once a minute."
     )]
     public static partial void TicketUseNotRecorded(ILogger logger, Exception exception);
+
+    [LoggerMessage(
+        689,
+        LogLevel.Warning,
+        "A user has signed in again, but the cluster did not take the write that names the new ticket. After 30 s, a sign-out with an "
+            + "older cookie will not end it. Check that the members are running and can reach each other. Reported at most once a minute."
+    )]
+    public static partial void LatestKeyNotRecorded(ILogger logger, Exception exception);
 }

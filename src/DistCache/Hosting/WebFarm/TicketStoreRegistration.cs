@@ -85,7 +85,7 @@ internal static class TicketStoreRegistration
         var changes = new LoginChanges(
             scheme,
             logins,
-            new LoginWriter(logins, entries, latestKeys, stamps, time),
+            new LoginWriter(logins, entries, latestKeys, stamps, time, logger),
             credentials,
             time,
             logger

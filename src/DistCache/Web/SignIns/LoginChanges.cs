@@ -81,7 +81,7 @@ internal sealed class LoginChanges(
         catch (DistCacheUnavailableException exception) when (request.Changes.IsMereExtension)
         {
             // The ticket stays valid as it is, and the visitor's next request tries again.
-            visit.Outcome = VisitOutcome.Written;
+            visit.Outcome = VisitOutcome.Overtaken;
             if (_unextended.TryPass())
             {
                 Log.TicketNotExtended(logger, exception);
@@ -100,17 +100,24 @@ internal sealed class LoginChanges(
         }
 
         // Usually the ticket that the request has read is still the latest.
-        var latest = visit.Ticket.GraceEnd is null ? visit.Ticket : await logins.FindLatestAsync(key).ConfigureAwait(false);
+        var latest = visit.Ticket.GraceEnd is null
+            ? new LatestTicket(visit.Ticket)
+            : await logins.FindLatestAsync(key).ConfigureAwait(false);
         for (var attempt = 0; attempt < Logins.MaximumAttempts; attempt++)
         {
             var step = Decide(request, latest, visit.CookieKey);
             if (step == Step.Yield)
             {
                 visit.Outcome = VisitOutcome.Overtaken;
+                if (!request.Changes.IsRenewal)
+                {
+                    Log.SignInOvertaken(logger, scheme);
+                }
+
                 return;
             }
 
-            if (await TryAsync(step, request, latest).ConfigureAwait(false) is { } stored)
+            if (await TryAsync(step, request, latest.Ticket).ConfigureAwait(false) is { } stored)
             {
                 Note(visit, request, step, stored);
                 return;
@@ -125,18 +132,18 @@ internal sealed class LoginChanges(
     private static DistCacheUnavailableException TooManyRaces() =>
         new($"The sign-in was not stored: other requests changed it {Logins.MaximumAttempts} times meanwhile.");
 
-    private Step Decide(Request request, StoredTicket? latest, string cookieKey)
+    private Step Decide(Request request, LatestTicket state, string cookieKey)
     {
         var changes = request.Changes;
         var (seen, wanted) = (changes.Seen.Principal, changes.Wanted.Principal);
         var hasNewCredentials = request.UserId != request.SeenUserId || credentials.AreNew(seen, wanted);
 
-        // A validator has rejected the old claims. It will judge new claims again.
-        if (latest is null || (latest.IsEnded && !changes.ChangesClaims))
+        // After a validator has rejected the old claims, only a sign-in with other claims goes on.
+        if (state.Ticket is not { } latest || (latest.IsEnded && (changes.IsRenewal || !changes.ChangesClaims)))
         {
-            // Any other sign-in may only repeat the claims of the login, and must end with it.
-            var standsAlone = hasNewCredentials || request.HasEndedAll || changes.Seen.Properties.ExpiresUtc <= time.GetUtcNow();
-            return !changes.IsRenewal && standsAlone ? Step.Begin : Step.Yield;
+            // A sign-in yields to a sign-out. It may follow the end of all sign-ins, unless it could be repeating the claims that ended.
+            var followsEnd = state.HasLostStamp && (hasNewCredentials || request.HasEndedAll);
+            return !changes.IsRenewal && (followsEnd || changes.Seen.Properties.ExpiresUtc <= time.GetUtcNow()) ? Step.Begin : Step.Yield;
         }
 
         var current = latest.ToTicket();
@@ -171,10 +178,12 @@ internal sealed class LoginChanges(
             return await writer.BeginAsync(request.UserId, wanted).ConfigureAwait(false);
         }
 
-        var isMerged = request.UserId == request.SeenUserId && !HasOtherCredentials(request, latest!);
+        var isSameUser = request.UserId == request.SeenUserId;
+        var isMerged = isSameUser && (step == Step.Join || !HasOtherCredentials(request, latest!));
         var ticket = isMerged ? request.Changes.ApplyTo(latest!.ToTicket()) : wanted;
         return step switch
         {
+            Step.Join when !isSameUser => latest,
             Step.Renew or Step.Join => await writer.TryRenewAsync(latest!, ticket).ConfigureAwait(false),
             Step.Supersede => await writer.TrySupersedeAsync(latest!, ticket).ConfigureAwait(false),
             Step.Replace => await writer.TryReplaceAsync(latest!, request.UserId, ticket).ConfigureAwait(false),

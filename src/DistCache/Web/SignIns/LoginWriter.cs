@@ -1,4 +1,6 @@
+using DistCache.Diagnostics;
 using Microsoft.AspNetCore.Authentication;
+using Microsoft.Extensions.Logging;
 
 namespace DistCache.Web;
 
@@ -6,8 +8,17 @@ namespace DistCache.Web;
 /// The writes of tickets. Each write to a login is based on its latest ticket, and returns null if another request has written that ticket
 /// meanwhile, or if all sign-ins of the user were ended.
 /// </summary>
-internal sealed class LoginWriter(Logins logins, TicketEntries entries, LatestKeys latestKeys, UserStamps stamps, TimeProvider time)
+internal sealed class LoginWriter(
+    Logins logins,
+    TicketEntries entries,
+    LatestKeys latestKeys,
+    UserStamps stamps,
+    TimeProvider time,
+    ILogger logger
+)
 {
+    private readonly LogThrottle _unrecorded = new(TimeSpan.FromMinutes(1), time);
+
     /// <summary>Stores the first ticket of a new login.</summary>
     public async Task<StoredTicket> BeginAsync(string userId, AuthenticationTicket ticket)
     {
@@ -40,8 +51,11 @@ internal sealed class LoginWriter(Logins logins, TicketEntries entries, LatestKe
     }
 
     /// <summary>Stores a ticket under a new key, and ends the latest ticket at once.</summary>
-    public Task<StoredTicket?> TryReplaceAsync(StoredTicket latest, string userId, AuthenticationTicket ticket) =>
-        TryAppendAsync(latest.Ended(), latest, userId, ticket);
+    public async Task<StoredTicket?> TryReplaceAsync(StoredTicket latest, string userId, AuthenticationTicket ticket)
+    {
+        await logins.EndBranchesAsync(latest).ConfigureAwait(false);
+        return await TryAppendAsync(latest.Ended(), latest, userId, ticket).ConfigureAwait(false);
+    }
 
     /// <summary>
     /// The order of the steps lets a sign-out find the successor at every moment:
@@ -67,20 +81,53 @@ internal sealed class LoginWriter(Logins logins, TicketEntries entries, LatestKe
             IsUnused = !retired.IsEnded,
         };
         successor = await entries.AddAsync(successor, lifetime).ConfigureAwait(false);
-        if (await entries.TryWriteAsync(retired with { Successors = [successor.Key] }, Logins.Grace).ConfigureAwait(false) is null)
+        if (!await TryLinkAsync(retired with { Successors = [successor.Key] }).ConfigureAwait(false))
         {
             await entries.EndAsync(successor.Key).ConfigureAwait(false);
             return null;
         }
 
-        await latestKeys.RecordAsync(successor, lifetime > oldLifetime ? lifetime : oldLifetime).ConfigureAwait(false);
-        if (retired.IsEnded)
-        {
-            // Release 0.4 accepts an older ticket in its grace for as long as the entries of its successors exist.
-            await entries.EndAsync(latest.Key).ConfigureAwait(false);
-        }
-
+        await FinishAsync(retired, successor, lifetime > oldLifetime ? lifetime : oldLifetime).ConfigureAwait(false);
         return successor;
+    }
+
+    /// <summary>A write that was not acknowledged may have retired the ticket. The browser then needs the successor's cookie.</summary>
+    private async Task<bool> TryLinkAsync(StoredTicket retired)
+    {
+        try
+        {
+            return await entries.TryWriteAsync(retired, Logins.Grace).ConfigureAwait(false) is not null;
+        }
+        catch (DistCacheUnavailableException)
+        {
+            if ((await entries.ReadAsync(retired.Key).ConfigureAwait(false))?.Successors.Contains(retired.Successors[0]) != true)
+            {
+                throw;
+            }
+
+            return true;
+        }
+    }
+
+    /// <summary>The old ticket is retired, so a failure must not cost the browser its new cookie.</summary>
+    private async Task FinishAsync(StoredTicket retired, StoredTicket successor, TimeSpan lifetime)
+    {
+        try
+        {
+            await latestKeys.RecordAsync(successor, lifetime).ConfigureAwait(false);
+            if (retired.IsEnded)
+            {
+                // Release 0.4 accepts an older ticket in its grace for as long as the entries of its successors exist.
+                await entries.EndAsync(retired.Key).ConfigureAwait(false);
+            }
+        }
+        catch (DistCacheUnavailableException exception)
+        {
+            if (_unrecorded.TryPass())
+            {
+                Log.LatestKeyNotRecorded(logger, exception);
+            }
+        }
     }
 
     private async Task<byte[]> IssueStampAsync(string userId, TimeSpan lifetime) =>

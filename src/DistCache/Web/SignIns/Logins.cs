@@ -28,11 +28,11 @@ internal sealed class Logins(TicketEntries entries, LatestKeys latestKeys, UserS
             ? found
             : null;
 
-    /// <summary>Returns the latest ticket in the login of a key, which may be a rejected one; null if the login has ended.</summary>
-    public async Task<StoredTicket?> FindLatestAsync(string key) =>
-        (await FollowAsync(key).ConfigureAwait(false)).Latest is { } latest && await HasStampAsync(latest).ConfigureAwait(false)
-            ? latest
-            : null;
+    /// <summary>Returns the state of the login of a key.</summary>
+    public async Task<LatestTicket> FindLatestAsync(string key) =>
+        (await FollowAsync(key).ConfigureAwait(false)).Latest is not { } latest ? default
+        : await HasStampAsync(latest).ConfigureAwait(false) ? new LatestTicket(latest)
+        : new LatestTicket(Ticket: null, HasLostStamp: true);
 
     /// <summary>False after all sign-ins of the ticket's user were ended.</summary>
     public async Task<bool> HasStampAsync(StoredTicket ticket) =>
@@ -52,10 +52,40 @@ internal sealed class Logins(TicketEntries entries, LatestKeys latestKeys, UserS
     }
 
     /// <summary>
-    /// Ends a login because the application's validator has rejected this ticket, unless another request has written a newer one. The
+    /// Ends a login because the application's validator has rejected this ticket, unless another request has changed it since. The
     /// ticket is kept for the <see cref="Grace"/>, since a running request may be about to store the claims that the validator expects.
     /// </summary>
-    public Task RejectAsync(StoredTicket read) => read.GraceEnd is null ? entries.TryWriteAsync(read.Ended(), Grace) : Task.CompletedTask;
+    public async Task RejectAsync(StoredTicket read)
+    {
+        var current = read;
+        for (var attempt = 0; current is { GraceEnd: null } && attempt < MaximumAttempts; attempt++)
+        {
+            if (
+                !new TicketChanges(read.ToTicket(), current.ToTicket()).IsMereExtension
+                || await entries.TryWriteAsync(current.Ended(), Grace).ConfigureAwait(false) is not null
+            )
+            {
+                return;
+            }
+
+            current = await entries.ReadAsync(read.Key).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Ends the other branches of a tree, which would stay valid when this ticket is replaced.</summary>
+    public async Task EndBranchesAsync(StoredTicket ticket)
+    {
+        for (var steps = 0; steps < MaximumSuccessors && await FindPredecessorAsync(ticket).ConfigureAwait(false) is { } older; steps++)
+        {
+            var others = older with { Successors = [.. older.Successors.Except([ticket.Key])] };
+            foreach (var key in (await WalkSuccessorsAsync(others).ConfigureAwait(false)).Keys)
+            {
+                await entries.EndAsync(key).ConfigureAwait(false);
+            }
+
+            ticket = older;
+        }
+    }
 
     /// <summary>Ends the login of a key, even if the key's own ticket has ended already.</summary>
     public async Task EndAsync(string key)
@@ -122,23 +152,22 @@ internal sealed class Logins(TicketEntries entries, LatestKeys latestKeys, UserS
     private async Task<IEnumerable<string>> ListLinkedAsync(StoredTicket ticket)
     {
         // The way back stops so early that the walk from there reaches the ticket again.
-        for (var steps = 0; steps < MaximumSuccessors / 2; steps++)
+        for (var steps = 0; steps < MaximumSuccessors / 2 && await FindPredecessorAsync(ticket).ConfigureAwait(false) is { } older; steps++)
         {
-            if (
-                ticket.Predecessor is not { } link
-                || link.GraceEnd < time.GetUtcNow()
-                || await entries.ReadAsync(link.Key).ConfigureAwait(false) is not { } predecessor
-                || !predecessor.Successors.Contains(ticket.Key)
-            )
-            {
-                break;
-            }
-
-            ticket = predecessor;
+            ticket = older;
         }
 
         return (await WalkSuccessorsAsync(ticket).ConfigureAwait(false)).Keys.Prepend(ticket.Key).Reverse();
     }
+
+    /// <summary>Returns the ticket that this one has superseded, while its grace lasts.</summary>
+    private async Task<StoredTicket?> FindPredecessorAsync(StoredTicket ticket) =>
+        ticket.Predecessor is { } link
+        && link.GraceEnd >= time.GetUtcNow()
+        && await entries.ReadAsync(link.Key).ConfigureAwait(false) is { } predecessor
+        && predecessor.Successors.Contains(ticket.Key)
+            ? predecessor
+            : null;
 
     /// <summary>A superseded ticket needs its successors. So even a sign-out at a node of release 0.3 ends it.</summary>
     private async Task<bool> IsInGraceAsync(StoredTicket superseded) =>
@@ -164,3 +193,8 @@ internal sealed class Logins(TicketEntries entries, LatestKeys latestKeys, UserS
     /// <param name="Missing">The keys on the way that have no ticket.</param>
     private sealed record Trail(StoredTicket? First, StoredTicket? Latest, List<string> Missing);
 }
+
+/// <summary>The state of a login.</summary>
+/// <param name="Ticket">Its latest ticket, which may be a rejected one; null if the login has ended.</param>
+/// <param name="HasLostStamp">The login has ended with all sign-ins of its user, and not by a sign-out.</param>
+internal readonly record struct LatestTicket(StoredTicket? Ticket, bool HasLostStamp = false);

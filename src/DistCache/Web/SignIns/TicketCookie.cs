@@ -40,15 +40,27 @@ internal sealed class TicketCookie(string scheme, CookieAuthenticationOptions op
             || (ticket.IsUnused && ticket.Predecessor?.Key == visit.OwnKey && (visit.HasSignedIn || areUsesRecorded()))
         );
 
+    /// <summary>
+    /// Makes this the visit of a request. The check is registered now, because HTTP.sys takes no callback while it runs the others. It
+    /// runs before the handler's own renewal, which needs no check.
+    /// </summary>
+    public void Attach(HttpContext context, Visit visit)
+    {
+        visit.AttachTo(context, logins);
+        if (!context.Response.HasStarted)
+        {
+            context.Response.OnStarting(() =>
+                visit.Cookie is { } cookie && Visit.Of(context, logins) == visit ? CheckAsync(context, visit, cookie) : Task.CompletedTask
+            );
+        }
+    }
+
     /// <summary>Answers an old cookie with the cookie of the visit's ticket, in case the response that had that cookie was lost.</summary>
     public void Offer(HttpContext context, Visit visit)
     {
-        if (!context.Response.HasStarted && options.Cookie.Name is { } name)
-        {
-            var (properties, cookieOptions) = (visit.Ticket!.ToTicket().Properties, options.Cookie.Build(context));
-            cookieOptions.Expires = properties.IsPersistent ? properties.ExpiresUtc : null;
-            CheckAtStart(context, visit, new PendingCookie(name, WithKey(context, GetRequestCookie(context, name), visit), cookieOptions));
-        }
+        var (name, properties, cookieOptions) = (options.Cookie.Name!, visit.Ticket!.ToTicket().Properties, options.Cookie.Build(context));
+        cookieOptions.Expires = properties.IsPersistent ? properties.ExpiresUtc : null;
+        visit.Cookie = new PendingCookie(name, WithKey(context, GetRequestCookie(context, name), visit), visit.Ticket.Key, cookieOptions);
     }
 
     /// <summary>Replaces the key that the cookie handler has written, if the ticket has moved to a new key.</summary>
@@ -61,9 +73,8 @@ internal sealed class TicketCookie(string scheme, CookieAuthenticationOptions op
         }
         else if (visit is { Outcome: VisitOutcome.Written, Ticket: { } ticket } && MaySend(visit, ticket))
         {
-            var cookie = new PendingCookie(key, WithKey(context, value, visit), options);
-            _cookies.AppendResponseCookie(context, key, cookie.Value, options);
-            CheckAtStart(context, visit, cookie);
+            visit.Cookie = new PendingCookie(key, WithKey(context, value, visit), ticket.Key, options);
+            _cookies.AppendResponseCookie(context, key, visit.Cookie.Value, options);
         }
     }
 
@@ -78,7 +89,7 @@ internal sealed class TicketCookie(string scheme, CookieAuthenticationOptions op
         visit.Cookie = null;
         if (visit.Outcome == VisitOutcome.Rejected && RequestNotes.Of(context).AuthenticatingScheme == scheme)
         {
-            CheckAtStart(context, visit, new PendingCookie(key, Value: null, options));
+            visit.Cookie = new PendingCookie(key, Value: null, TicketKey: null, options);
         }
         else if (visit.Outcome != VisitOutcome.SignedOut)
         {
@@ -115,29 +126,14 @@ internal sealed class TicketCookie(string scheme, CookieAuthenticationOptions op
         return Protect(ticket, binding);
     }
 
-    private void CheckAtStart(HttpContext context, Visit visit, PendingCookie cookie)
+    private async Task CheckAsync(HttpContext context, Visit visit, PendingCookie cookie)
     {
-        var ticket = visit.Ticket;
-        visit.Cookie = cookie;
-        context.Response.OnStarting(() =>
-            ReferenceEquals(visit.Cookie, cookie) && Visit.Of(context, logins) == visit
-                ? CheckAsync(context, visit, cookie, ticket)
-                : Task.CompletedTask
-        );
-    }
-
-    /// <param name="context">The request, whose response is starting.</param>
-    /// <param name="visit">The request's login.</param>
-    /// <param name="cookie">What the response is to do.</param>
-    /// <param name="ticket">The ticket of the cookie; null for a deletion.</param>
-    private async Task CheckAsync(HttpContext context, Visit visit, PendingCookie cookie, StoredTicket? ticket)
-    {
-        var headers = context.Response.Headers;
-        if (!await IsStillRightAsync(visit, ticket).ConfigureAwait(false))
+        var (headers, key) = (context.Response.Headers, cookie.TicketKey);
+        if (!await IsStillRightAsync(visit, key).ConfigureAwait(false))
         {
             headers.SetCookie = headers.SetCookie.Where(header => !IsFor(header, cookie.Name)).ToArray();
         }
-        else if (ticket is not null && ticket.Key != visit.CookieKey && !headers.SetCookie.Any(header => IsFor(header, cookie.Name)))
+        else if (key is not null && key != visit.CookieKey && !headers.SetCookie.Any(header => IsFor(header, cookie.Name)))
         {
             // The cookie was only offered, or an exception handler has cleared the headers. The browser needs it when the old ticket ends.
             _cookies.AppendResponseCookie(context, cookie.Name, cookie.Value, cookie.Options);
@@ -145,18 +141,19 @@ internal sealed class TicketCookie(string scheme, CookieAuthenticationOptions op
         }
     }
 
-    private async Task<bool> IsStillRightAsync(Visit visit, StoredTicket? ticket)
+    /// <summary>Without a key, the question is whether the cookie should still be deleted.</summary>
+    private async Task<bool> IsStillRightAsync(Visit visit, string? key)
     {
         try
         {
-            return ticket is null
-                ? await logins.FindLatestAsync(visit.OwnKey).ConfigureAwait(false) is not { IsEnded: false }
-                : await logins.FindAsync(ticket.Key).ConfigureAwait(false) is { } current && MaySend(visit, current);
+            return key is null
+                ? (await logins.FindLatestAsync(visit.OwnKey).ConfigureAwait(false)).Ticket is not { IsEnded: false }
+                : await logins.FindAsync(key).ConfigureAwait(false) is { } current && MaySend(visit, current);
         }
         catch (DistCacheUnavailableException)
         {
             // The request has done its work, and must not fail now. It keeps what it has earned itself.
-            return ticket is null || ticket.Key == visit.OwnKey;
+            return key is null || key == visit.OwnKey;
         }
     }
 }

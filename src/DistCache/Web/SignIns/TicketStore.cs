@@ -28,7 +28,7 @@ internal sealed class TicketStore(
     public async Task<string> StoreAsync(AuthenticationTicket ticket, HttpContext httpContext, CancellationToken cancellationToken)
     {
         var added = await BeginAsync(Visit.Of(httpContext, logins), ticket).ConfigureAwait(false);
-        new Visit(added.Key) { Ticket = added, Seen = added }.AttachTo(httpContext, logins);
+        cookie.Attach(httpContext, new Visit(added.Key) { Ticket = added, Seen = added });
         return added.Key;
     }
 
@@ -36,31 +36,30 @@ internal sealed class TicketStore(
 
     public async Task<AuthenticationTicket?> RetrieveAsync(string key, HttpContext httpContext, CancellationToken cancellationToken)
     {
-        var earlier = Visit.Of(httpContext, logins);
-        if (earlier is not null && earlier.CookieKey != key)
+        if (Visit.Of(httpContext, logins) is { } earlier)
         {
-            return await RetrieveAsync(key).ConfigureAwait(false);
+            // Both handlers of a request must have the same ticket, or what one has merely seen would count as a change.
+            earlier.HasTwoHandlers |= earlier.CookieKey == key;
+            return earlier.CookieKey != key ? await RetrieveAsync(key).ConfigureAwait(false)
+                : earlier.Ticket is null ? null
+                : earlier.Seen!.ToTicket();
         }
 
-        // A second handler must see what this request has stored through the first one.
-        var visit = earlier ?? new Visit(key);
-        var found = await logins.FindAsync(visit.OwnKey).ConfigureAwait(false);
-        if (found is { IsUnused: true, GraceEnd: null } && found.Key == key)
+        var found = await logins.FindAsync(key).ConfigureAwait(false);
+        if (found is { IsUnused: true })
         {
             found = await MarkAsUsedAsync(found).ConfigureAwait(false);
         }
 
+        var visit = new Visit(key) { Ticket = found, Seen = found };
         var successor = found is { Successors: [var next] } ? await logins.FindAsync(next).ConfigureAwait(false) : null;
-        var isInherited = successor is not null && cookie.MaySend(visit, successor);
-        visit.Ticket = isInherited ? successor : found;
-        (visit.Seen, visit.HasTwoHandlers) = (visit.Ticket ?? visit.Seen, earlier is not null);
-        visit.AttachTo(httpContext, logins);
-        RequestNotes.Of(httpContext);
-        if (isInherited)
+        if (successor is not null && cookie.MaySend(visit, successor))
         {
+            (visit.Ticket, visit.Seen) = (successor, successor);
             cookie.Offer(httpContext, visit);
         }
 
+        cookie.Attach(httpContext, visit);
         return visit.Ticket?.ToTicket();
     }
 
@@ -89,9 +88,9 @@ internal sealed class TicketStore(
         {
             await changes.StoreAsync(visit, ticket, RequestNotes.Of(httpContext).HasEndedAllOf(read.UserId)).ConfigureAwait(false);
         }
-        else if (visit is { HasTwoHandlers: true, Seen: { } seen } && new TicketChanges(seen.ToTicket(), ticket).IsMereExtension)
+        else if (visit is { HasTwoHandlers: true, Seen: { } seen } && new TicketChanges(seen.ToTicket(), ticket).IsRenewal)
         {
-            // This is the sliding renewal of a handler that does not know that the login has ended.
+            // One handler has signed out, and the other one renews what it has read before.
             visit.Outcome = VisitOutcome.Overtaken;
         }
         else

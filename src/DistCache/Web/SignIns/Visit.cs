@@ -31,7 +31,11 @@ internal sealed class Visit(string cookieKey)
 
     public static Visit? Of(HttpContext context, Logins logins) => context.Items.TryGetValue(logins, out var visit) ? (Visit?)visit : null;
 
-    public void AttachTo(HttpContext context, Logins logins) => context.Items[logins] = this;
+    public void AttachTo(HttpContext context, Logins logins)
+    {
+        context.Items[logins] = this;
+        RequestNotes.Of(context);
+    }
 }
 
 /// <summary>What a request has last done to its login.</summary>
@@ -42,7 +46,7 @@ internal enum VisitOutcome
 
     Written,
 
-    /// <summary>Its write came too late. Another request may have given the browser a newer cookie, which must not be replaced.</summary>
+    /// <summary>Its write came too late, or was not needed and has failed. Another request may have given the browser a newer cookie, which must not be replaced.</summary>
     Overtaken,
 
     /// <summary>The application's validator has signed it out. See <see cref="Logins.RejectAsync"/>.</summary>
@@ -51,5 +55,5 @@ internal enum VisitOutcome
     SignedOut,
 }
 
-/// <summary>A cookie of a response; without a value, its deletion.</summary>
-internal sealed record PendingCookie(string Name, string? Value, CookieOptions Options);
+/// <summary>A cookie of a response, and the key in it; without both, the deletion of the cookie.</summary>
+internal sealed record PendingCookie(string Name, string? Value, string? TicketKey, CookieOptions Options);

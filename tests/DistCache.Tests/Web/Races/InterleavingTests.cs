@@ -20,7 +20,17 @@ internal sealed class InterleavingTests
     ];
 
     /// <summary>The response of a request that is "lost" does not reach the browser.</summary>
-    private static readonly string[] SignInRequests = ["me", "again", "claim c#", "claim c#,throw", "claim c#,lost", "refresh t#", "out"];
+    private static readonly string[] SignInRequests =
+    [
+        "me",
+        "me,throw",
+        "again",
+        "claim c#",
+        "claim c#,throw",
+        "claim c#,lost",
+        "refresh t#",
+        "out",
+    ];
 
     private static readonly string[] OtherRequests =
     [
@@ -76,9 +86,12 @@ internal sealed class InterleavingTests
     /// A sign-out ends every cookie that descends from the login. Without one, no request is anonymous, the browser is still signed in when
     /// the old tickets have ended, and it has lost no claim and no token.
     /// </summary>
-    [TestCase(2)]
-    [TestCase(3, Category = "Slow")]
-    public async Task SignInRequests_InAnyOrder_FollowTheRule(int count)
+    /// <param name="count">The number of requests.</param>
+    /// <param name="isDue">The cookie handler renews the ticket when a response starts, unless its request has signed in or out.</param>
+    [TestCase(2, false)]
+    [TestCase(2, true)]
+    [TestCase(3, true, Category = "Slow")]
+    public async Task SignInRequests_InAnyOrder_FollowTheRule(int count, bool isDue)
     {
         await using var site = new SteppedSite(isPlain: false, hasSessions: false);
 
@@ -86,6 +99,7 @@ internal sealed class InterleavingTests
         foreach (var (requests, order) in AllRuns([.. SignInRequests.Where(request => count == 2 || !request.Contains("throw"))], count))
         {
             var (_, first) = await site.RunAsync(Jar.Empty, "login Ada");
+            site.Clock.Now += TimeSpan.FromMinutes(isDue ? 40 : 0);
             var (browser, given, running) = (first, new HashSet<Jar> { first }, new SteppedRequest[count]);
             foreach (var (i, step) in order)
             {

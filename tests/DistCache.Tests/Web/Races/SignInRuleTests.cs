@@ -126,6 +126,31 @@ internal sealed class SignInRuleTests
     }
 
     [Test]
+    public async Task SecondFactor_ThatASignOutHasOvertaken_GetsNoCookie()
+    {
+        var slow = await _site.StartAsync(_first, "claim amr");
+        await _site.RunAsync(_first, "out");
+
+        await slow.ActAsync();
+        await slow.RespondAsync();
+
+        Assert.That(slow.Headers.SetCookie, Is.Empty);
+    }
+
+    [Test]
+    public async Task RenewalOfAValidator_BehindAnErrorPage_DoesNotUndoTheEnd([Values("out", "end-all Ada")] string end)
+    {
+        _validator.Token = "new";
+        var failing = await _site.StartAsync(_first, "throw");
+        _validator.Token = null;
+        await _site.RunAsync(_first, end);
+
+        await failing.RespondAsync();
+
+        Assert.That(await UserAsync(failing.ApplyTo(_first)), Is.EqualTo("guest"));
+    }
+
+    [Test]
     public async Task Request_ThatEndsAllSignInsItself_CanSignInAgain() =>
         Assert.That(await UserAsync((await _site.RunAsync(_first, "end-all Ada,again")).Cookies), Is.EqualTo(Before));
 
@@ -134,10 +159,11 @@ internal sealed class SignInRuleTests
     {
         var repeated = await _site.StartAsync(_first, "claim amr");
         var (_, lost) = await _site.RunAsync(_first, "claim amr");
+        await _site.RunAsync(lost, "refresh new");
         await repeated.ActAsync();
         await repeated.RespondAsync();
         var browser = repeated.ApplyTo(_first);
-        Assert.That(await UserAsync(browser), Is.EqualTo("amr=1 sub=Ada first"));
+        Assert.That(await UserAsync(browser), Is.EqualTo("amr=1 sub=Ada new"));
 
         await _site.RunAsync(browser, "out");
 
@@ -212,8 +238,12 @@ internal sealed class SignInRuleTests
     {
         public bool IsEdited { get; set; }
 
+        /// <summary>A token that the validator stores by a renewal.</summary>
+        public string? Token { get; set; }
+
         public override async Task ValidatePrincipal(CookieValidatePrincipalContext context)
         {
+            context.ShouldRenew = Token is not null && context.Properties.UpdateTokenValue("access_token", Token);
             if (IsEdited && !context.Principal!.HasClaim("edited", "1"))
             {
                 context.RejectPrincipal();

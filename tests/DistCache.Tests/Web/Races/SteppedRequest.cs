@@ -14,6 +14,7 @@ internal sealed class SteppedRequest(string actions) : HttpResponseFeature
     private readonly TaskCompletionSource _mayEnd = new();
     private readonly Stack<(Func<object, Task> Callback, object State)> _starting = [];
     private Task _run = Task.CompletedTask;
+    private bool _isStarting;
 
     public string[] Actions { get; } = actions.Split(',');
 
@@ -21,7 +22,9 @@ internal sealed class SteppedRequest(string actions) : HttpResponseFeature
 
     public bool WasSignedIn { get; private set; }
 
-    public override void OnStarting(Func<object, Task> callback, object state) => _starting.Push((callback, state));
+    /// <summary>Like HTTP.sys, this server takes no callback while it runs the others.</summary>
+    public override void OnStarting(Func<object, Task> callback, object state) =>
+        (_isStarting ? throw new InvalidOperationException("The response has started.") : _starting).Push((callback, state));
 
     public async Task StartAsync(RequestDelegate pipeline, IServiceProvider services, Jar cookies)
     {
@@ -73,6 +76,7 @@ internal sealed class SteppedRequest(string actions) : HttpResponseFeature
         context.Features.Set(this);
         context.Request.Headers.Cookie = string.Join("; ", cookies.Select(static cookie => $"{cookie.Key}={cookie.Value}"));
         await pipeline(context);
+        _isStarting = true;
         while (_starting.TryPop(out var starting))
         {
             await starting.Callback(starting.State);

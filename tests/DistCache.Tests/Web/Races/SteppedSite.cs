@@ -16,6 +16,7 @@ namespace DistCache.Tests.Web;
 /// </summary>
 internal sealed class SteppedSite : IAsyncDisposable
 {
+    private const string ErrorPath = "/error";
     private const string TokenName = "access_token";
 
     private readonly WebApplication _app;
@@ -36,13 +37,17 @@ internal sealed class SteppedSite : IAsyncDisposable
             static _ => { }
         );
         var builder = new ApplicationBuilder(_app.Services);
-        builder.UseExceptionHandler(new ExceptionHandlerOptions { ExceptionHandler = static _ => Task.CompletedTask });
+        builder.UseExceptionHandler(ErrorPath, createScopeForErrors: true);
         builder.UseAuthentication();
         _ =
             !hasSessions ? builder
             : isPlain ? builder.UseSession()
             : builder.UseDistCacheSession();
-        builder.Run(static context => context.Features.GetRequiredFeature<SteppedRequest>().RunEndpointAsync(context));
+        builder.Run(static context =>
+            context.Request.Path == ErrorPath
+                ? Task.CompletedTask
+                : context.Features.GetRequiredFeature<SteppedRequest>().RunEndpointAsync(context)
+        );
         _pipeline = builder.Build();
     }
 
