@@ -158,6 +158,7 @@ internal sealed class SessionOutageScenarios
         var store = new SessionStore(
             process.Caches.Strict,
             _isDecorated ? null : process.Caches.Items,
+            _isDecorated ? null : process.Caches.Strict.PeekAsync,
             process.Engine.Seams.Time,
             NullLoggerFactory.Instance,
             NullLogger.Instance

@@ -186,6 +186,7 @@ internal sealed class MissFeatureScenarios
         var store = new SessionStore(
             node.Caches.Strict,
             node.Caches.Items,
+            node.Caches.Strict.PeekAsync,
             node.Engine.Seams.Time,
             NullLoggerFactory.Instance,
             NullLogger.Instance

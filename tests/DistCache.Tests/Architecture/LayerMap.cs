@@ -27,6 +27,7 @@ internal static class LayerMap
         "Engine.IEntries",
         "Engine.ITopology",
         "Engine.CertainRead",
+        "Engine.DoubtfulMiss",
         "Engine.RetryReservation",
         "Engine.ChangeMode",
         "Engine.EntryRead",

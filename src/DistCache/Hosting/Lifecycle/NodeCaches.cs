@@ -38,6 +38,7 @@ internal sealed class NodeCaches
                 : Strict;
         Items = new VersionedCache(context, engine.Data, engine.Locks, engine.Entries, engine.Gate, Strict, operations);
         Cluster = CreateCluster(engine);
+        AreTicketUsesRecorded = () => context.PeerClient.AllUnderstand(PeerFeatures.TicketUses, context.Routing.Current);
 
         var objects = new ObjectMemory(engine.Memory.Budget.ForObjects);
         Hybrid = CreateStore(Distributed, CacheUse.HybridCache);
@@ -88,6 +89,9 @@ internal sealed class NodeCaches
     public VersionedCache Items { get; }
 
     public DistCacheCluster Cluster { get; }
+
+    /// <summary>Whether all members have <see cref="PeerFeatures.TicketUses"/>.</summary>
+    public Func<bool> AreTicketUsesRecorded { get; }
 
     /// <summary>What all HybridCaches and the output cache share.</summary>
     public HybridStore Hybrid { get; }
@@ -163,7 +167,10 @@ internal sealed class NodeCaches
 
     private PeerReply Finish(FinishWritesRequest writes)
     {
-        if (_sources.FirstOrDefault(source => source.Name == writes.Source)?.Writer.Unfinished is not { IsStopping: false } unfinished)
+        if (
+            _sources.FirstOrDefault(source => source.Name == writes.Source && !source.Writer.Unfinished.IsStopping)?.Writer.Unfinished
+            is not { } unfinished
+        )
         {
             return new PeerFault(FaultKind.Failed, "This node lacks the source, or is stopping.");
         }

@@ -51,6 +51,9 @@ internal sealed class NodeLife
 
     public NodePhase Phase => _phase;
 
+    /// <inheritdoc cref="Node.HasStart"/>
+    public bool HasStart => _node.HasStart;
+
     /// <summary>Names the ports that are in use, while the phase is <see cref="NodePhase.PortTaken"/>.</summary>
     public string? PortProblem => _portTaken?.Message;
 

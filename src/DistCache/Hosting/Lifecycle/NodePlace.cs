@@ -4,9 +4,9 @@ using Microsoft.Extensions.Hosting;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Gives one node to all service providers that are built or copied from one call of <c>AddDistCache</c>. While a host exists, each new
-/// provider shares the host's node. Before that, any provider may turn out to be the host's, whose settings must apply. So only providers
-/// with equal settings share a node, and this class lets one of the nodes run.
+/// Gives one node to all service providers that are built or copied from one call of <c>AddDistCache</c>. Once a host is built, each
+/// new provider shares the host's node. Before that, the host's settings are not known. So only providers with equal settings share a node,
+/// and this class lets one of the nodes run.
 /// </summary>
 /// <param name="registrations">The collection on which <c>AddDistCache</c> was called.</param>
 internal sealed class NodePlace(IServiceCollection registrations)
@@ -16,12 +16,17 @@ internal sealed class NodePlace(IServiceCollection registrations)
     /// <summary>The nodes that a new provider may share: those that are neither disposed nor given up.</summary>
     private readonly List<SharedNode> _nodes = [];
 
-    /// <summary>The nodes that a provider has joined since the application was built. Only these can be the host's.</summary>
-    private readonly HashSet<NodeLife> _complete = [];
-
+    private volatile HostClaim? _claim;
+    private (bool IsReadOnly, int Count) _claimedWith;
+    private volatile NodeShare? _hostShare;
     private SharedNode? _ofHost;
     private NodeLife? _runner;
-    private bool _hasHadHost;
+
+    /// <summary>The provider of the host that was built. Null before that, and with a <c>WebHost</c>.</summary>
+    public HostClaim? Host => _claim;
+
+    /// <summary>The share of the provider whose hosted services start and stop the node.</summary>
+    public NodeShare? HostShare => _hostShare;
 
     /// <summary>The node that gets the calls of the nodes that may not run. Null after the host was disposed.</summary>
     public NodeLife? Runner
@@ -34,15 +39,6 @@ internal sealed class NodePlace(IServiceCollection registrations)
             }
         }
     }
-
-    /// <summary>A host builder has built the application, so no registration can follow.</summary>
-    private bool IsBuilt => registrations.IsReadOnly;
-
-    /// <summary>The host calls <see cref="NodeService.StartingAsync"/>, so a provider that skips that call is a copy.</summary>
-    private bool ExpectsLifecycle =>
-        IsBuilt
-        && Has(static service => service.ServiceType == typeof(IHost))
-        && Has(static service => service.ImplementationType == typeof(NodeService));
 
     /// <summary>Whether the application itself has made such a registration, and not only a copy of its container.</summary>
     public bool Has(Func<ServiceDescriptor, bool> matches) => registrations.Any(service => !service.IsKeyedService && matches(service));
@@ -59,11 +55,6 @@ internal sealed class NodePlace(IServiceCollection registrations)
             }
 
             node?.AddLocked(share);
-            if (node is not null && IsBuilt)
-            {
-                _complete.Add(node.Life);
-            }
-
             return node;
         }
     }
@@ -80,39 +71,58 @@ internal sealed class NodePlace(IServiceCollection registrations)
 
             _ofHost = _ofHost == node ? null : _ofHost;
             _nodes.Remove(node);
-            _complete.Remove(node.Life);
             return true;
         }
     }
 
-    /// <summary>Called when a provider starts its hosted services. True if that makes it the host's provider.</summary>
-    public bool TryHost(NodeShare share, SharedNode node, bool hasLifecycle)
+    /// <summary>An early provider can look like the host's. The real one is built later, from more complete registrations.</summary>
+    public void Claim(HostClaim claim)
     {
         lock (_lock)
         {
-            if (_ofHost is not null || !_nodes.Contains(node) || (!hasLifecycle && ExpectsLifecycle))
+            var state = (registrations.IsReadOnly, registrations.Count);
+            if (state.CompareTo(_claimedWith) > 0)
             {
-                return false;
+                (_claim, _claimedWith, _hostShare, _ofHost) = (claim, state, null, null);
             }
-
-            (_ofHost, _hasHadHost) = (node, true);
-            node.FollowLocked(share);
-            return true;
         }
     }
 
-    /// <summary>
-    /// Called before a node starts. The host's node may always run. Before a host has started, the first node that is used may run, until
-    /// a node with the complete registrations replaces a node with incomplete ones.
-    /// </summary>
+    /// <summary>Makes a provider the host's, unless another one is. Returns whether it is now.</summary>
+    public bool TryHost(NodeShare share, SharedNode node)
+    {
+        lock (_lock)
+        {
+            if (_ofHost is null && _nodes.Contains(node))
+            {
+                (_ofHost, _hostShare) = (node, share);
+                node.FollowLocked(share);
+            }
+
+            return _hostShare == share;
+        }
+    }
+
+    /// <summary>Called before a node starts. The host's node may always run. Until there is one, the first node may run.</summary>
     /// <param name="node">The node that wants to start.</param>
     /// <param name="replaced">The node that must stop first.</param>
     public bool TryTake(NodeLife node, out NodeLife? replaced)
     {
         lock (_lock)
         {
-            var isFirstChoice = _runner is null || (_complete.Contains(node) && !_complete.Contains(_runner));
-            var mayRun = _runner == node || _ofHost?.Life == node || (isFirstChoice && !_hasHadHost);
+            // Without a host, local caches with different settings are different caches. They compete for no port and no folder.
+            if (
+                _hostShare is null
+                && _runner is { HasStart: false }
+                && !node.HasStart
+                && !Has(static service => service.ServiceType == typeof(IHost))
+            )
+            {
+                replaced = null;
+                return true;
+            }
+
+            var mayRun = _runner == node || _ofHost?.Life == node || (_runner is null && _hostShare is null);
             var earlier = replaced = mayRun && _runner != node ? _runner : null;
             _nodes.RemoveAll(other => other.Life == earlier);
             _runner = mayRun ? node : _runner;

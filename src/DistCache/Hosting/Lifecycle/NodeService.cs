@@ -90,7 +90,7 @@ internal sealed class NodeService(NodeShare share, NodeLife node, IServiceProvid
 
     private async Task JoinAsync(CancellationToken cancellationToken)
     {
-        if (!share.TryHost(_hasLifecycle))
+        if (!share.TryHost())
         {
             return;
         }

@@ -8,11 +8,17 @@ namespace DistCache.Hosting;
 /// <param name="Application">The application's name; null for that of the program.</param>
 internal sealed record NodeSettings(DistCacheOptions Options, TimeProvider Time, string? Application)
 {
-    /// <summary>Whether both providers would create the same node.</summary>
-    public bool Matches(NodeSettings other) => Time == other.Time && Application == other.Application && HasOptionsOf(other);
+    /// <summary>Whether both providers would create the same node. A closure of one provider may not work after that is disposed.</summary>
+    public bool Matches(NodeSettings other) =>
+        IsLike(other)
+        && Time == other.Time
+        && Application == other.Application
+        && Options.Cluster.SeedFinder == other.Options.Cluster.SeedFinder
+        && Options.Cluster.Tls.Provider == other.Options.Cluster.Tls.Provider;
 
     /// <summary>Each provider creates its own options, and with them its own closures. So functions are compared by their code.</summary>
-    public bool HasOptionsOf(NodeSettings other) => ListValues(Options).SequenceEqual(ListValues(other.Options));
+    public bool IsLike(NodeSettings other) =>
+        Time.GetType() == other.Time.GetType() && ListValues(Options).SequenceEqual(ListValues(other.Options));
 
     private static IEnumerable<object?> ListValues(DistCacheOptions options) =>
         [

@@ -1,7 +1,9 @@
 using DistCache.Caches;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Options;
 
 namespace DistCache.Hosting;
 
@@ -12,7 +14,6 @@ namespace DistCache.Hosting;
 internal sealed class NodeShare : INodeShare, IAsyncDisposable, IDisposable
 {
     private readonly NodePlace _place;
-    private volatile bool _isHost;
     private bool _isDisposed;
 
     /// <param name="services">The provider.</param>
@@ -20,11 +21,23 @@ internal sealed class NodeShare : INodeShare, IAsyncDisposable, IDisposable
     /// <param name="createNode">Called only if there is no node to share.</param>
     public NodeShare(IServiceProvider services, NodeSettings settings, Func<Node> createNode)
     {
-        (Services, _place) = (services, services.GetRequiredService<NodePlace>());
+        (Services, _place) = (services, services.GetRequiredService<NodePlaces>().Of(services));
         Scopes = services.GetRequiredService<IServiceScopeFactory>();
         Logger = (services.GetService<ILoggerFactory>() ?? NullLoggerFactory.Instance).CreateLogger("DistCache");
+        var host = _place.Host;
+        var isOfHost = host is not null && services.GetServices<IConfigureOptions<HostOptions>>().Contains(host);
+        if (!isOfHost)
+        {
+            // The host's settings apply, even if a copy is the first to use the cache.
+            host?.Services.GetRequiredService<NodeShare>().TryHost();
+        }
+
         Shared = _place.Join(this, settings, created: null) ?? JoinNew(createNode(), settings);
         Shared.WarnIfIgnored(settings);
+        if (isOfHost)
+        {
+            TryHost();
+        }
     }
 
     public IServiceProvider Services { get; }
@@ -36,24 +49,15 @@ internal sealed class NodeShare : INodeShare, IAsyncDisposable, IDisposable
     public SharedNode Shared { get; }
 
     /// <summary>This provider's hosted services start and stop the node.</summary>
-    public bool IsHost => _isHost;
+    public bool IsHost => _place.HostShare == this;
 
     /// <summary>Called by each hosted service at its start. False in a copy of the host's container.</summary>
-    /// <param name="hasLifecycle">The caller is in <c>StartingAsync</c>, or has been.</param>
-    public bool TryHost(bool hasLifecycle)
-    {
-        if (!_isHost && _place.TryHost(this, Shared, hasLifecycle))
-        {
-            _isHost = true;
-        }
-
-        return _isHost;
-    }
+    public bool TryHost() => _place.TryHost(this, Shared);
 
     /// <inheritdoc cref="NodePlace.Has"/>
     public bool Inherits(Func<ServiceDescriptor, bool> matches) => _place.Has(matches);
 
-    public bool Runs(Func<IServiceProvider, object> factory) => _isHost || !Inherits(service => service.ImplementationFactory == factory);
+    public bool Runs(Func<IServiceProvider, object> factory) => IsHost || !Inherits(service => service.ImplementationFactory == factory);
 
     public T GetPart<T>(Func<T> create, Action<T> close)
         where T : class => Shared.GetPart(typeof(T), () =>

@@ -7,7 +7,7 @@ namespace DistCache.Hosting;
 
 /// <summary>
 /// A node with the service providers that share it. The node takes its logger and its services from one of them: from the host's
-/// provider, and before the host starts from any provider that is not disposed. The lock of <see cref="NodePlace"/> guards the providers.
+/// provider, and until there is one from any provider that is not disposed. The lock of <see cref="NodePlace"/> guards the providers.
 /// </summary>
 internal sealed class SharedNode : IServiceScopeFactory
 {
@@ -25,7 +25,7 @@ internal sealed class SharedNode : IServiceScopeFactory
     {
         (Node, Settings, _followed) = (node, settings, creator);
         Life = new NodeLife(node, place, creator.Services.GetServices<ConfiguredSection>());
-        AdminRegistration.AddResponder(node, () => _followed.Services);
+        AdminRegistration.AddResponder(node, () => Services);
     }
 
     public Node Node { get; }
@@ -33,6 +33,8 @@ internal sealed class SharedNode : IServiceScopeFactory
     public NodeLife Life { get; }
 
     public NodeSettings Settings { get; }
+
+    public IServiceProvider Services => _followed.Services;
 
     public void AddLocked(NodeShare share)
     {
@@ -65,10 +67,10 @@ internal sealed class SharedNode : IServiceScopeFactory
         }
     }
 
-    /// <summary>Warns once if a provider has options that this node does not apply.</summary>
+    /// <summary>Warns once if a provider has options or a clock that this node does not apply.</summary>
     public void WarnIfIgnored(NodeSettings settings)
     {
-        if (!Settings.HasOptionsOf(settings) && !Interlocked.Exchange(ref _hasWarned, true))
+        if (!Settings.IsLike(settings) && !Interlocked.Exchange(ref _hasWarned, true))
         {
             Log.ProvidersDiffer(Node.Logger);
         }

@@ -305,7 +305,8 @@ public static class DistCacheServiceCollectionExtensions
             ServiceDescriptor.Singleton<IPostConfigureOptions<HealthCheckServiceOptions>, ReadinessCheck.Registration>()
         );
         services.TryAddSingleton(TimeProvider.System);
-        services.TryAddSingleton(new NodePlace(services));
+        services.TryAddSingleton(new NodePlaces(services));
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IConfigureOptions<HostOptions>, HostClaim>());
         services.TryAddSingleton(NodeFactory.Create);
         services.TryAddSingleton(static provider => provider.GetRequiredService<NodeShare>().Shared.Node);
         services.TryAddSingleton(static provider => provider.GetRequiredService<NodeShare>().Shared.Life);

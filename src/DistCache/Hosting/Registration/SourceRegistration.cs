@@ -52,17 +52,17 @@ internal sealed record SourceRegistration(string Name, Type Cache)
             // A node has one writer for each source: a second writer would take the first one's records for abandoned.
             var share = provider.GetRequiredService<NodeShare>();
             return share.Inherits(service => ReferenceEquals(service.ImplementationInstance, registration))
-                ? share.Shared.GetPart(registration, () => Create(share.Shared))
-                : Create(share.Scopes);
+                ? share.Shared.GetPart(registration, () => Create(share.Shared, share.Shared.Services))
+                : Create(provider.GetRequiredService<IServiceScopeFactory>(), provider);
 
-            SourcedCache<TKey, TValue> Create(IServiceScopeFactory scopes) =>
+            SourcedCache<TKey, TValue> Create(IServiceScopeFactory scopes, IServiceProvider owner) =>
                 share
                     .Shared.Life.Use()
                     .AddSource(
                         name,
                         new SourceCalls<TKey, TValue>(scopes, load, save, delete),
                         options,
-                        HybridRegistration.SerializersOf(provider)
+                        HybridRegistration.SerializersOf(owner)
                     );
         });
         services.AddSingleton<ISource>(static provider => provider.GetRequiredService<SourcedCache<TKey, TValue>>());

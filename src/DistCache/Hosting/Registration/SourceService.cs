@@ -13,6 +13,7 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
     private readonly HostOptions _host;
     private readonly bool _isNeeded;
     private readonly SourceRecovery _recovery;
+    private readonly ISource[] _ownSources;
     private readonly NodeShare _share;
     private readonly Node _node;
     private bool _hasLifecycle;
@@ -20,6 +21,12 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
     public SourceService(IEnumerable<ISource> sources, NodeShare share, Node node, IOptions<HostOptions> host)
     {
         _share = share;
+        _ownSources =
+        [
+            .. sources.Where(source =>
+                !share.Inherits(service => (service.ImplementationInstance as SourceRegistration)?.Name == source.Name)
+            ),
+        ];
         (_node, _host, _isNeeded) = (node, host.Value, node.HasStart || sources.Any());
         _recovery = new SourceRecovery(sources, node.Caches.AbandonedWrites, TimeProvider.System, node.Logger);
     }
@@ -34,7 +41,7 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
 
     public Task StartedAsync(CancellationToken cancellationToken)
     {
-        if (_isNeeded && _share.TryHost(_hasLifecycle))
+        if (_isNeeded && _share.TryHost())
         {
             _recovery.Start();
         }
@@ -46,8 +53,7 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
     {
         if (!_share.IsHost)
         {
-            // A copy of the host's container shares the sources, which go on running.
-            return Task.CompletedTask;
+            return SaveOwnSourcesAsync(cancellationToken);
         }
 
         _node.NoteStop();
@@ -61,6 +67,13 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
 
     /// <summary>A host may be disposed without a stop, and may be stopped after that.</summary>
     public void Dispose() => _recovery.Dispose();
+
+    /// <summary>A copy of the host's container stops only the sources that it has added itself. The others go on running.</summary>
+    private async Task SaveOwnSourcesAsync(CancellationToken cancellationToken)
+    {
+        using var own = new SourceRecovery(_ownSources, _node.Caches.AbandonedWrites, TimeProvider.System, _node.Logger);
+        await own.StopAsync(_host.ShutdownTimeout, cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>Saves at the stop of a host that only supports <see cref="IHostedService"/>.</summary>
     internal sealed class WebHostStop(SourceService sources) : IHostedService

@@ -90,7 +90,7 @@ internal sealed class SingletonHost : IHostedLifecycleService, IDisposable, IAsy
     /// <summary>A copy of the host's container runs only the singletons that were added to the copy.</summary>
     private void ChooseRunners()
     {
-        if (_share.TryHost(_hasLifecycle))
+        if (_share.TryHost())
         {
             Array.ForEach(_runners, _share.Shared.Life.Caches.Singletons.Enqueue);
         }

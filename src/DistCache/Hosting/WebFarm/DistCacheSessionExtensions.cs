@@ -48,7 +48,14 @@ public static class DistCacheSessionExtensions
         var time = services.GetRequiredService<TimeProvider>();
         var cache = CacheOf(services, node);
         var assets = new StaticAssetRequests(services.GetService<EndpointDataSource>());
-        var store = new SessionStore(cache, cache == node.Caches.Strict ? node.Caches.Items : null, time, loggers, node.Logger);
+        var store = new SessionStore(
+            cache,
+            cache == node.Caches.Strict ? node.Caches.Items : null,
+            cache == node.Caches.Strict ? node.Caches.Strict.PeekAsync : null,
+            time,
+            loggers,
+            node.Logger
+        );
         return app.Use(next =>
         {
             var requests = new SessionRequests(next, assets, time, node.Logger);

@@ -1,6 +1,5 @@
 using System.Security.Claims;
 using DistCache.Diagnostics;
-using DistCache.Protocol;
 using DistCache.Web;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.Authentication.Cookies;
@@ -73,7 +72,7 @@ internal static class TicketStoreRegistration
         }
 
         var caches = provider.GetRequiredService<NodeLife>().Use();
-        var (node, stamps) = (provider.GetRequiredService<Node>().Engine.Context, provider.GetRequiredService<UserStamps>());
+        var stamps = provider.GetRequiredService<UserStamps>();
         var (time, logger) = (options.TimeProvider ?? provider.GetRequiredService<TimeProvider>(), caches.Entrance.Logger);
         var protection = options.DataProtectionProvider ?? provider.GetRequiredService<IDataProtectionProvider>();
         var securityStampType = provider.GetRequiredService<IOptions<IdentityOptions>>().Value.ClaimsIdentity.SecurityStampClaimType;
@@ -90,9 +89,7 @@ internal static class TicketStoreRegistration
             time,
             logger
         );
-        var cookie = new TicketCookie(scheme, options, logins, () =>
-            node.PeerClient.AllUnderstand(PeerFeatures.TicketUses, node.Routing.Current)
-        );
+        var cookie = new TicketCookie(scheme, options, logins, caches.AreTicketUsesRecorded);
         var store = new TicketStore(scheme, logins, changes, cookie, credentials, time, logger);
         (options.SessionStore, options.CookieManager, options.TicketDataFormat) = (store, cookie, cookie);
     }

@@ -1,4 +1,3 @@
-using DistCache.Caches;
 using DistCache.Engine;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Session;
@@ -13,12 +12,14 @@ namespace DistCache.Web;
 /// </summary>
 /// <param name="cache">The application's cache, with its decorators.</param>
 /// <param name="versioned">The same entries with compare-and-set; null if the application has decorated or replaced its cache.</param>
+/// <param name="peek">Reads an entry without renewing it; null if the application has decorated or replaced its cache.</param>
 /// <param name="time">The application's clock.</param>
 /// <param name="loggers">The application's loggers.</param>
 /// <param name="logger">The node's logger.</param>
 internal sealed class SessionStore(
     IDistributedCache cache,
     IDistCache? versioned,
+    Func<string, Task<byte[]?>>? peek,
     TimeProvider time,
     ILoggerFactory loggers,
     ILogger logger
@@ -51,11 +52,10 @@ internal sealed class SessionStore(
     public async Task<SessionRead> ReadAsync(string key, TimeSpan timeout)
     {
         using var certain = CertainRead.Begin(DoubtfulMiss.Note);
-        var own = versioned is null ? null : cache as InstrumentedCache;
 #pragma warning disable RS0030 // ASP.NET Core measures this time-out in real time, and the simulation has no requests.
-        var value = await (own?.PeekAsync(key) ?? cache.GetAsync(key)).WaitAsync(timeout).ConfigureAwait(false);
+        var value = await (peek?.Invoke(key) ?? cache.GetAsync(key)).WaitAsync(timeout).ConfigureAwait(false);
 #pragma warning restore RS0030
-        return new SessionRead(value, IsInDoubt: value is null && certain.HasMetDoubt, HasRenewed: own is null);
+        return new SessionRead(value, IsInDoubt: value is null && certain.HasMetDoubt, HasRenewed: peek is null);
     }
 
     /// <summary>Blocks the thread, as <c>UseSession</c> does. A synchronous get cannot tell what its miss proves.</summary>

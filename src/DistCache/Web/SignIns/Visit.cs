@@ -46,7 +46,7 @@ internal enum VisitOutcome
 
     Written,
 
-    /// <summary>Its write came too late, or was not needed and has failed. Another request may have given the browser a newer cookie, which must not be replaced.</summary>
+    /// <summary>It has stored nothing. Another request may have given the browser a newer cookie, which must not be replaced.</summary>
     Overtaken,
 
     /// <summary>The application's validator has signed it out. See <see cref="Logins.RejectAsync"/>.</summary>

@@ -2,6 +2,7 @@ using DistCache.Hosting;
 using DistCache.Tests.Membership;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -26,7 +27,6 @@ internal sealed class CopiedContainerTests
     )
     {
         using var host = Build(listens);
-        var cache = host.Services.Cache();
         await (isBeforeTheStart ? Task.CompletedTask : host.StartAsync(token));
         var copy = _registrations.Copy().BuildServiceProvider();
         await copy.Cache().SetAsync("key", Value, Forever, token);
@@ -34,7 +34,7 @@ internal sealed class CopiedContainerTests
         await (blocks ? Task.Run(copy.Dispose, token) : copy.DisposeAsync().AsTask());
 
         await (isBeforeTheStart ? host.StartAsync(token) : Task.CompletedTask);
-        Assert.That(await cache.GetAsync("key", token), Is.EqualTo(Value));
+        Assert.That(await host.Services.Cache().GetAsync("key", token), Is.EqualTo(Value));
         Assert.That((await host.Services.HealthAsync(token)).Status, Is.Not.EqualTo(HealthStatus.Unhealthy));
         await host.StopAsync(token);
     }
@@ -91,6 +91,80 @@ internal sealed class CopiedContainerTests
             Throws.TypeOf<DistCacheUnavailableException>().Or.TypeOf<ObjectDisposedException>()
         );
         await other.StopAsync(token);
+    }
+
+    [Test]
+    public async Task Copy_WithOtherOptionsThatRunsBeforeTheHost_SharesTheNodeOfTheHost(
+        [Values] bool isHostBuilder,
+        CancellationToken token
+    )
+    {
+        using var host = isHostBuilder
+            ? new HostBuilder().ConfigureServices(services => (_registrations = services).AddNode(seed: null)).Build()
+            : Build(listens: true);
+        var registrations = _registrations.Copy();
+        registrations.AddDistCacheHybridCache();
+        await using (var copy = registrations.BuildServiceProvider())
+        {
+            var service = copy.GetServices<IHostedService>().OfType<NodeService>().Single();
+            await service.StartingAsync(token);
+            await copy.GetRequiredService<IDistCache>().IncrementAsync("count", cancellationToken: token);
+            await service.StoppingAsync(token);
+        }
+
+        await host.StartAsync(token);
+
+        Assert.That(await host.Services.GetRequiredService<IDistCache>().IncrementAsync("count", cancellationToken: token), Is.EqualTo(2));
+        await host.StopAsync(token);
+    }
+
+    [Test]
+    public async Task Host_ThatIsDisposedWithoutAStart_EndsTheNodeOfItsCopies(CancellationToken token)
+    {
+        var host = Build(listens: true);
+        await using var copy = _registrations.Copy().BuildServiceProvider();
+        await copy.Cache().SetAsync("key", Value, Forever, token);
+
+        host.Dispose();
+
+        Assert.That(copy.GetRequiredService<NodeLife>().Phase, Is.EqualTo(NodePhase.Leaving));
+    }
+
+    [Test]
+    public async Task Hosts_ThatAreBuiltFromOneCollection_StayApart(CancellationToken token)
+    {
+        var registrations = new ServiceCollection().AddDistCache();
+        using var first = await StartAsync();
+        using var second = await StartAsync();
+
+        await first.Services.Cache().SetAsync("key", Value, Forever, token);
+        first.Dispose();
+
+        Assert.That(await second.Services.Cache().GetAsync("key", token), Is.Null);
+
+        async Task<IHost> StartAsync()
+        {
+            var builder = Host.CreateEmptyApplicationBuilder(null);
+            builder.Services.Add(registrations);
+            var host = builder.Build();
+            await host.StartAsync(token);
+            return host;
+        }
+    }
+
+    [Test]
+    public async Task LocalCaches_WithTheirOwnClocksAndNoHost_BothWork(CancellationToken token)
+    {
+        var registrations = new ServiceCollection()
+            .AddSingleton<TimeProvider>(static _ => new Web.SetClock(DateTimeOffset.UtcNow))
+            .AddDistCache();
+        await using var first = registrations.BuildServiceProvider();
+        await using var second = registrations.BuildServiceProvider();
+
+        foreach (var provider in new[] { first, second })
+        {
+            Assert.That(await provider.GetRequiredService<IDistCache>().IncrementAsync("count", cancellationToken: token), Is.EqualTo(1));
+        }
     }
 
     [Test]
