@@ -65,14 +65,19 @@ internal sealed class RawStream : IDisposable
             hasSecret
         );
 
-    /// <summary>
-    /// The HTTP client sends the bytes without a flush. A flush would come after the node may have answered bad bytes by ending the
-    /// connection, and would then throw.
-    /// </summary>
     public async Task WriteAsync(params byte[] bytes)
     {
         var stream = await _content.OpenAsync(CancellationToken.None).WaitAsync(TestNode.Patience);
         await stream.WriteAsync(bytes);
+        try
+        {
+            await stream.FlushAsync();
+        }
+        catch (Exception exception) when (exception is ObjectDisposedException or IOException or OperationCanceledException)
+        {
+            // The bytes can leave before the flush, together with another frame. If they are bad, the node may have ended the connection by
+            // now. The next read tells how it has ended.
+        }
     }
 
     /// <summary>Ends the request, as a client does that has no more to say.</summary>
