@@ -42,6 +42,16 @@ internal sealed class Transaction
             : PopGate.SlotsOf(writes.SelectMany(static write => write.Command.KeysOf(write.Arguments).ToArray()));
     }
 
+    /// <summary>The keys whose slots the transaction locks. None if it only reads, or has only one key.</summary>
+    public HashSet<ReadOnlyMemory<byte>> FindLockedKeys()
+    {
+        var named = Commands
+            .Where(static queued => !queued.Command.IsPublish)
+            .SelectMany(static queued => queued.Command.KeysOf(queued.Arguments).ToArray());
+        var keys = named.Concat(Watched.Keys).ToHashSet(BytesComparer.Instance);
+        return keys.Count > 1 && Commands.Exists(static queued => queued.Command.IsWrite) ? keys : [];
+    }
+
     public Reply Queue(Command command, ReadOnlyMemory<byte>[] arguments, ClientSocket socket)
     {
         _bytes += arguments.Sum(static argument => (long)argument.Length + ArgumentBytes);
@@ -60,8 +70,8 @@ internal sealed class Transaction
 }
 
 /// <summary>
-/// Transactions, as far as clients use them for compare-and-set. The commands run one after another, without isolation: other clients'
-/// commands may run between them. The first write to a watched key happens only if no other client has written the key.
+/// Transactions. The commands run one after another, under the <see cref="SlotLocks"/> that moves and scripts with several keys take too.
+/// Plain commands may run between them. The first write to a watched key happens only if no other client has written the key.
 /// </summary>
 internal static class TransactionCommands
 {
@@ -143,6 +153,17 @@ internal static class TransactionCommands
     {
         using var turn = call.Client.Port.Shared.Pops.Local.EnterTransaction(transaction.FindWrittenSlots());
         await turn.Admitted.ConfigureAwait(false);
+
+        // The gate comes first: a blocked move takes its locks while it is in the gate.
+        var keys = transaction.FindLockedKeys();
+        var locks = keys.Count > 0 ? new SlotLocks(call.Node) : null;
+        return await (
+            locks?.RunAsync(keys, () => RunCommandsAsync(call, transaction, locks)) ?? RunCommandsAsync(call, transaction, locks: null)
+        ).ConfigureAwait(false);
+    }
+
+    private static async ValueTask<Reply> RunCommandsAsync(CommandCall call, Transaction transaction, SlotLocks? locks)
+    {
         foreach (var (key, version) in transaction.Watched)
         {
             if (await call.Client.Port.Store.ReadVersionAsync(key).ConfigureAwait(false) != version)
@@ -151,7 +172,10 @@ internal static class TransactionCommands
             }
         }
 
-        var (store, replies) = (call.Client.Port.Store.Watching(transaction.Watched), new List<Reply>(transaction.Commands.Count));
+        var (store, replies) = (
+            call.Client.Port.Store.ForTransaction(transaction.Watched, locks),
+            new List<Reply>(transaction.Commands.Count)
+        );
         try
         {
             foreach (var (command, arguments) in transaction.Commands)

@@ -41,7 +41,8 @@ internal sealed class ScriptTransaction(Script script, CommandCall call, NodeScr
 
     public async ValueTask<Reply> RunAsync()
     {
-        var turn = _declared.Count == 1 ? scripts.TurnOf(_declared.First()) : null;
+        // The script that has the key's turn may be waiting for the locks of this script's transaction.
+        var turn = _declared.Count == 1 && call.Store is not NodeStore { HeldLocks: not null } ? scripts.TurnOf(_declared.First()) : null;
         if (turn is not null && !await turn.WaitAsync(LongestWait).ConfigureAwait(false))
         {
             throw Contended;

@@ -67,6 +67,9 @@ internal sealed class NodeStore(
 
     public NodeEntrance Node => node;
 
+    /// <summary>The locks of the transaction that this store belongs to.</summary>
+    public SlotLocks? HeldLocks { get; private init; }
+
     public int MaximumValueBytes => node.Options.Memory.MaximumValueBytes;
 
     /// <summary>
@@ -133,7 +136,8 @@ internal sealed class NodeStore(
 
     /// <summary>The same entries for the commands of a transaction.</summary>
     /// <exception cref="WatchException">Thrown by the first write to a key that has changed.</exception>
-    public NodeStore Watching(ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion> versions) => new(node, Time, versions, _recent);
+    public NodeStore ForTransaction(ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion> versions, SlotLocks? locks) =>
+        new(node, Time, versions, _recent) { HeldLocks = locks };
 
     /// <inheritdoc/>
     public override ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse = true, bool withValue = true) =>
@@ -321,7 +325,7 @@ internal sealed class NodeStore(
 
     /// <inheritdoc/>
     public override ValueTask<Reply> RunExclusivelyAsync(IEnumerable<ReadOnlyMemory<byte>> keys, Func<ValueTask<Reply>> command) =>
-        new SlotLocks(node).RunAsync(keys, command);
+        HeldLocks?.RunWithinAsync(keys, command) ?? new SlotLocks(node).RunAsync(keys, command);
 
     /// <inheritdoc/>
     public override async ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue)

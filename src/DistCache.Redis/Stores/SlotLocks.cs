@@ -5,9 +5,17 @@ using DistCache.Redis.Protocol;
 
 namespace DistCache.Redis;
 
-/// <summary>Makes the commands that write with several keys take turns, by a cluster-wide lock for each slot.</summary>
+/// <summary>
+/// The locks of one command or transaction that writes with several keys. Such writers take turns by a cluster-wide lock for each slot. A
+/// writer waits for a slot only while it holds no higher slot, so two writers cannot wait for each other.
+/// </summary>
 internal sealed class SlotLocks(NodeEntrance node)
 {
+    /// <summary>Fewer slots are locked one by one, because an attempt without a wait is wasted on a busy slot.</summary>
+    private const int FewestAtOnce = 8;
+
+    private const int MostAtOnce = 128;
+
     /// <summary>If a node crashes during such a command, other such commands in its slots wait at most this long.</summary>
     private static readonly TimeSpan Lease = TimeSpan.FromSeconds(5);
 
@@ -15,42 +23,99 @@ internal sealed class SlotLocks(NodeEntrance node)
 
     /// <summary>Release 0.2 takes the same locks to move the items of lists.</summary>
     private readonly IDistCache _locks = node.NoticesWithPrefix(KeySpaces.RedisSlotLock.Text);
+    private readonly Dictionary<int, CacheLock> _held = [];
 
-    /// <summary>Takes the locks in the order of the slots, so that two commands cannot wait for each other.</summary>
+    /// <summary>Runs a command under the locks of its keys, and then releases all locks.</summary>
     public async ValueTask<Reply> RunAsync(IEnumerable<ReadOnlyMemory<byte>> keys, Func<ValueTask<Reply>> command)
     {
-        var startedAt = Stopwatch.GetTimestamp();
-        List<IAsyncDisposable> held = [];
         try
         {
-            foreach (var slot in keys.Select(static key => Slot.Of(key.Span).Number).Distinct().Order())
-            {
-                var left = TimeSpan.FromTicks(Math.Max(0, (LongestWait - Stopwatch.GetElapsedTime(startedAt)).Ticks));
-                var turn = await LockAsync(slot, left).ConfigureAwait(false);
-                held.Add(turn);
-
-                // Release 0.2 is no witness, and after a cold start no node is one for 30 s. Moves must work in both cases.
-                await turn.RenewWithoutWitnessesAsync().ConfigureAwait(false);
-            }
-
-            return await command().ConfigureAwait(false);
+            return await RunWithinAsync(keys, command).ConfigureAwait(false);
         }
         finally
         {
-            await Task.WhenAll(held.Select(static turn => turn.DisposeAsync().AsTask())).ConfigureAwait(false);
+            await ReleaseAboveAsync(-1).ConfigureAwait(false);
         }
     }
 
-    private async ValueTask<CacheLock> LockAsync(int slot, TimeSpan wait)
+    /// <summary>
+    /// Runs a step of the command of <see cref="RunAsync"/>, and keeps the further locks that the step needs. If such a slot is busy, the
+    /// higher slots are released for the wait, and other writers can come in between.
+    /// </summary>
+    public async ValueTask<Reply> RunWithinAsync(IEnumerable<ReadOnlyMemory<byte>> keys, Func<ValueTask<Reply>> step)
     {
+        var startedAt = Stopwatch.GetTimestamp();
+        var missing = new SortedSet<int>(keys.Select(static key => (int)Slot.Of(key.Span).Number).Where(slot => !_held.ContainsKey(slot)));
+        while (missing.Count > 0)
+        {
+            if (missing.Count >= FewestAtOnce || _held.Keys.Any(slot => slot > missing.Min))
+            {
+                int[] tried = [.. missing.Take(MostAtOnce)];
+                await TakeFreeAsync(tried).ConfigureAwait(false);
+                missing.ExceptWith(tried.Where(_held.ContainsKey));
+                if (tried.All(_held.ContainsKey))
+                {
+                    continue;
+                }
+            }
+
+            var next = missing.Min;
+            missing.UnionWith(await ReleaseAboveAsync(next).ConfigureAwait(false));
+            var left = LongestWait - Stopwatch.GetElapsedTime(startedAt);
+            _held[next] = (left > TimeSpan.Zero ? await TryLockAsync(next, left).ConfigureAwait(false) : null)
+                ?? throw new RedisException("ERR nothing was changed: too many commands with several keys use this slot at once");
+            missing.Remove(next);
+        }
+
+        return await step().ConfigureAwait(false);
+    }
+
+    /// <summary>Takes those of the slots that are free, in one round trip. A slot whose attempt fails is waited for, and fails then.</summary>
+    private async Task TakeFreeAsync(int[] slots)
+    {
+        var attempts = Array.ConvertAll(slots, slot => TryLockAsync(slot, TimeSpan.Zero));
+        await Task.WhenAll((Task[])attempts).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        foreach (var (slot, attempt) in slots.Zip(attempts))
+        {
+            if (attempt.IsCompletedSuccessfully && await attempt.ConfigureAwait(false) is { } turn)
+            {
+                _held[slot] = turn;
+            }
+        }
+    }
+
+    /// <summary>Returns the slots that it has released.</summary>
+    private async Task<int[]> ReleaseAboveAsync(int slot)
+    {
+        int[] higher = [.. _held.Keys.Where(held => held > slot)];
+        var releases = Array.ConvertAll(higher, held => _held[held].DisposeAsync().AsTask());
+        Array.ForEach(higher, held => _held.Remove(held));
+        await Task.WhenAll(releases).ConfigureAwait(false);
+        return higher;
+    }
+
+    private async Task<CacheLock?> TryLockAsync(int slot, TimeSpan wait)
+    {
+        CacheLock? turn;
         try
         {
-            return await _locks.TryLockAsync($"{slot}", Lease, wait).ConfigureAwait(false)
-                ?? throw new RedisException("ERR nothing was changed: too many commands with several keys use this slot at once");
+            turn = await _locks.TryLockAsync($"{slot}", Lease, wait).ConfigureAwait(false);
         }
         catch (DistCacheUnavailableException exception)
         {
             throw new RedisException($"ERR nothing was changed, because a slot could not be locked: {exception.Message}");
+        }
+
+        try
+        {
+            // Release 0.2 is no witness, and after a cold start no node is one for 30 s. Moves must work in both cases.
+            await (turn?.RenewWithoutWitnessesAsync() ?? Task.CompletedTask).ConfigureAwait(false);
+            return turn;
+        }
+        catch
+        {
+            await turn!.DisposeAsync().ConfigureAwait(false);
+            throw;
         }
     }
 }
