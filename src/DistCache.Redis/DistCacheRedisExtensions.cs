@@ -1,5 +1,6 @@
 using DistCache;
 using DistCache.Caches;
+using DistCache.Guarding;
 using DistCache.Redis;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -37,7 +38,7 @@ public static class DistCacheRedisExtensions
     /// <param name="services">The services of the application, which also call <c>AddDistCache</c>.</param>
     /// <param name="configuration">
     /// A section, usually <c>DistCache:Redis</c>, with the key <c>Listen</c> and those of <see cref="RedisPortOptions"/>. It is read when
-    /// the host starts, and a wrong key or value stops the start. If <c>Listen</c> is empty, no port is opened.
+    /// the node starts, and a wrong key or value stops the start. If <c>Listen</c> is empty, no port is opened.
     /// </param>
     /// <param name="configure">Changes the options after they have been read.</param>
     public static IServiceCollection AddDistCacheRedisPort(
@@ -57,19 +58,16 @@ public static class DistCacheRedisExtensions
         // Register the node first, so that it stops last: a host stops its services in reverse order.
         services.EnsureNode();
         services.TryAddSingleton(FindPorts);
+        services.TryAddSingleton<PortServices>();
         Func<IServiceProvider, object> create = null!;
-        create = provider =>
-        {
-            // A copy of the host's container opens only the ports that were added to the copy.
-            var node = provider.GetRequiredService<NodeEntrance>();
-            return new RedisPortService(
-                node,
-                provider.GetRequiredService<NodePorts>(),
-                provider.GetRequiredService<TimeProvider>(),
-                read(),
-                () => node.Share!.Runs(create)
-            );
-        };
+        create = provider => provider.GetRequiredService<PortServices>().Get(create, read);
+        services.AddSingleton(
+            new NodeStartAction(provider =>
+                RedisPortService
+                    .OpenWithNodeAsync(() => (RedisPortService)create(provider), provider.GetRequiredService<NodeEntrance>().Logger)
+                    .Forget()
+            )
+        );
         return services.AddSingleton(typeof(IHostedService), create);
     }
 

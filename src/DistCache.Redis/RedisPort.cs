@@ -27,6 +27,8 @@ internal sealed class RedisPort : IAsyncDisposable
     private readonly Lock _lock = new();
     private Task _accepting = Task.CompletedTask;
     private volatile bool _isStopping;
+    private volatile bool _isLeaving;
+    private bool _isWithdrawn;
     private long _lastId;
 
     private RedisPort(
@@ -78,6 +80,11 @@ internal sealed class RedisPort : IAsyncDisposable
 
     public KeyScan Keys { get; }
 
+    /// <summary>The node leaves its cluster, and takes no subscriptions any more.</summary>
+    public bool IsLeaving => _isLeaving;
+
+    public IEnumerable<RedisClient> Clients => _clients.Keys;
+
     public int Connections => _clients.Count;
 
     public int Port { get; }
@@ -114,13 +121,36 @@ internal sealed class RedisPort : IAsyncDisposable
         }
     }
 
-    public async ValueTask DisposeAsync()
+    /// <summary>
+    /// Called before the node leaves. Sends cluster-aware clients to other nodes. A node that has left gets no messages and no reports of
+    /// writes, so subscribers and blocked clients must go too. All other clients are served until the port is disposed.
+    /// </summary>
+    public async Task WithdrawAsync()
     {
-        if (!Options.SingleServer)
+        if (Interlocked.Exchange(ref _isWithdrawn, true))
         {
-            await Map.WithdrawAsync(_clients.Keys.Any(static client => client.KnowsCluster)).ConfigureAwait(false);
+            return;
         }
 
+        if (!Options.SingleServer)
+        {
+            await Map.WithdrawAsync(Clients.Any(static client => client.KnowsCluster)).ConfigureAwait(false);
+        }
+
+        if (!Store.Node.Topology.Current.IsAlone)
+        {
+            _isLeaving = true;
+            Blocked.Dispose();
+            foreach (var subscriber in Clients.Where(static client => client.HasSubscriptions))
+            {
+                subscriber.Socket.Close();
+            }
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await WithdrawAsync().ConfigureAwait(false);
         await Map.DisposeAsync().ConfigureAwait(false);
         _isStopping = true;
         Array.ForEach(_listeners, static listener => listener.Dispose());

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Sockets;
 using DistCache.Caches;
@@ -8,7 +9,10 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Redis;
 
-/// <summary>Opens the port when the node has joined, and closes it before the node leaves. Without settings it does nothing.</summary>
+/// <summary>
+/// Opens the port when the node has joined, and closes it when the application's services have stopped, because these services may use the
+/// port themselves. Without settings it does nothing.
+/// </summary>
 internal sealed partial class RedisPortService(
     NodeEntrance node,
     NodePorts shared,
@@ -17,26 +21,73 @@ internal sealed partial class RedisPortService(
     Func<bool> opensHere
 ) : IHostedLifecycleService, IAsyncDisposable, IDisposable
 {
+    private readonly Lock _lock = new();
     private readonly CancellationTokenSource _closing = new();
-    private RedisPort? _port;
+    private Task? _opening;
+    private volatile RedisPort? _port;
+    private bool _hasLifecycle;
+    private bool _isClosed;
 
     /// <summary>The open port; 0 before the start.</summary>
     public int Port => _port?.Port ?? 0;
 
-    public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+    private bool ServesOnlyOthers => settings?.Options.ServesOnlyOthers == true;
 
-    public async Task StartAsync(CancellationToken cancellationToken)
+    /// <summary>Called when the node has joined. If the port cannot be opened, the host's start tries again, and fails.</summary>
+    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "The cache works without the port.")]
+    public static async Task OpenWithNodeAsync(Func<RedisPortService> create, ILogger logger)
     {
-        if (settings is not var (listen, options) || !opensHere())
+        try
         {
-            return;
+            var service = create();
+            await (service.ServesOnlyOthers ? Task.CompletedTask : service.OpenAsync()).ConfigureAwait(false);
+        }
+        catch (Exception exception)
+        {
+            LogNotOpened(logger, exception.Message);
+        }
+    }
+
+    public Task StartingAsync(CancellationToken cancellationToken)
+    {
+        _hasLifecycle = true;
+        return Task.CompletedTask;
+    }
+
+    public Task StartAsync(CancellationToken cancellationToken) => OpenAsync().WaitAsync(cancellationToken);
+
+    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppingAsync(CancellationToken cancellationToken) =>
+        ServesOnlyOthers ? DisposeAsync().AsTask() : _port?.WithdrawAsync() ?? Task.CompletedTask;
+
+    public Task StopAsync(CancellationToken cancellationToken) => _hasLifecycle ? Task.CompletedTask : DisposeAsync().AsTask();
+
+    public Task StoppedAsync(CancellationToken cancellationToken) => DisposeAsync().AsTask();
+
+    public async ValueTask DisposeAsync()
+    {
+        lock (_lock)
+        {
+            _isClosed = true;
         }
 
-        node.MarkUsed();
+        await _closing.CancelAsync().ConfigureAwait(false);
+        await (_opening ?? Task.CompletedTask).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (Interlocked.Exchange(ref _port, null) is { } port)
+        {
+            await port.DisposeAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>A copy of the host's container may be disposed synchronously. It normally has no port, so this does not block.</summary>
+    public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
+
+    private static Socket[] Listen(PeerAddressRange listen, RedisPortOptions options)
+    {
         var addresses = IPAddress.TryParse(listen.Host, out var parsed)
             ? [parsed]
-            : ListeningSockets.FindLoopbacks(listen.Host)
-                ?? (await Dns.GetHostAddressesAsync(listen.Host, cancellationToken).ConfigureAwait(false))[..1];
+            : ListeningSockets.FindLoopbacks(listen.Host) ?? Dns.GetHostAddresses(listen.Host)[..1];
         if (!addresses.All(IPAddress.IsLoopback) && options.Password is null)
         {
             throw new InvalidOperationException(
@@ -45,53 +96,59 @@ internal sealed partial class RedisPortService(
             );
         }
 
-        var certificate = LoadCertificate(options);
-        if (options.SingleServer)
-        {
-            await shared.ScriptExchange.StartAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
-        }
-
-        var last = listen.FirstPort + listen.Count - 1;
-        for (var port = listen.FirstPort; _port is null; port++)
+        for (var port = listen.FirstPort; ; port++)
         {
             try
             {
-                _port = RedisPort.Start(node, shared, ListeningSockets.Open(addresses, port), settings, certificate, applicationTime);
+                return ListeningSockets.Open(addresses, port);
             }
             catch (SocketException exception)
             {
                 // Another instance has the port, or Windows has reserved it. The next one may be free.
-                if (port == last)
+                if (port == listen.FirstPort + listen.Count - 1)
                 {
                     throw new IOException($"DistCache cannot listen on {listen} (AddDistCacheRedisPort): {exception.Message}", exception);
                 }
             }
         }
-
-        certificate?.Watch(_closing.Token);
-        var isEncrypted = certificate is not null || options.Certificate is not null;
-        LogOpen(node.Logger, new PeerAddress(listen.Host, _port.Port), isEncrypted ? "with TLS" : "without TLS");
     }
 
-    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
-
-    public Task StoppingAsync(CancellationToken cancellationToken) => DisposeAsync().AsTask();
-
-    public Task StopAsync(CancellationToken cancellationToken) => DisposeAsync().AsTask();
-
-    public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
-
-    public async ValueTask DisposeAsync()
+    private Task OpenAsync()
     {
-        if (Interlocked.Exchange(ref _port, null) is { } port)
+        lock (_lock)
         {
-            await _closing.CancelAsync().ConfigureAwait(false);
-            await port.DisposeAsync().ConfigureAwait(false);
+            return _isClosed || settings is null || !opensHere() ? Task.CompletedTask
+                : _opening is { IsFaulted: false } ? _opening
+                : _opening = ListenAndServeAsync(settings);
         }
     }
 
-    /// <summary>A copy of the host's container may be disposed synchronously. It normally has no port, so this does not block.</summary>
-    public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
+    /// <summary>The sockets listen when this method first waits, so a client can connect as soon as the cache works.</summary>
+    private async Task ListenAndServeAsync(RedisPortSettings given)
+    {
+        var (listen, options) = given;
+        node.MarkUsed();
+        var listeners = Listen(listen, options);
+        ServerCertificate? certificate;
+        try
+        {
+            certificate = LoadCertificate(options);
+            if (options.SingleServer)
+            {
+                await shared.ScriptExchange.StartAsync().WaitAsync(_closing.Token).ConfigureAwait(false);
+            }
+        }
+        catch
+        {
+            Array.ForEach(listeners, static listener => listener.Dispose());
+            throw;
+        }
+
+        var port = _port = RedisPort.Start(node, shared, listeners, given, certificate, applicationTime);
+        certificate?.Watch(_closing.Token);
+        var isEncrypted = certificate is not null || options.Certificate is not null;
+        LogOpen(node.Logger, new PeerAddress(listen.Host, port.Port), isEncrypted ? "with TLS" : "without TLS");
+    }
 
     private ServerCertificate? LoadCertificate(RedisPortOptions options)
     {
@@ -108,4 +165,11 @@ internal sealed partial class RedisPortService(
 
     [LoggerMessage(901, LogLevel.Information, "The Redis port listens on {Address}, {Encryption}.")]
     private static partial void LogOpen(ILogger logger, PeerAddress address, string encryption);
+
+    [LoggerMessage(
+        906,
+        LogLevel.Warning,
+        "The Redis port was not opened when the node started. The host tries again at its start. {Reason}"
+    )]
+    private static partial void LogNotOpened(ILogger logger, string reason);
 }

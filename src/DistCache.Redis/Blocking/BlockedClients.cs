@@ -51,6 +51,8 @@ internal sealed class BlockedClients(NodeEntrance node, ClusterPopGate gate) : I
 
     public int Count => _byClient.Count;
 
+    public bool Has(long clientId) => _byClient.ContainsKey(clientId);
+
     public async ValueTask<Reply> PopAsync(BlockingPop pop, TimeSpan timeout)
     {
         var client = pop.Call.Client;

@@ -43,6 +43,7 @@ internal static class ConnectionCommands
             new("id", 2, static call => new(Reply.Of(call.Client.Id))),
             new("getname", 2, static call => new(call.Client.Name is { Length: > 0 } name ? Reply.Of(name) : Reply.Null)),
             new("setname", 3, SetName),
+            new("list", -2, ClientList.RunAsync),
             new("unblock", -3, UnblockAsync),
             new("setinfo", 4, AcceptLibrary),
             new("no-evict", 3, AcceptSwitch),

@@ -32,6 +32,12 @@ internal static class MessageCommands
 
     private static ValueTask<Reply> Subscribe(CommandCall call, ChannelKind kind)
     {
+        if (call.Client.Port.IsLeaving)
+        {
+            call.Client.IsEnding = true;
+            throw new RedisException("ERR this node is stopping: connect to another node");
+        }
+
         var names = call.From(1).ToArray();
         Array.ForEach(names, name => ChannelHub.Check(kind, name));
         return new(Each(call, kind, names, call.Client.Subscriptions.Add));

@@ -26,6 +26,10 @@ internal sealed class ClientSocket(Socket socket, BufferBudget budget, PortLog l
 
     public IPAddress RemoteAddress { get; } = AddressOf(socket.RemoteEndPoint);
 
+    public IPEndPoint LocalEndPoint { get; } = new(AddressOf(socket.LocalEndPoint), (socket.LocalEndPoint as IPEndPoint)?.Port ?? 0);
+
+    public IPEndPoint RemoteEndPoint { get; } = new(AddressOf(socket.RemoteEndPoint), (socket.RemoteEndPoint as IPEndPoint)?.Port ?? 0);
+
     /// <summary>Cancelled when this side closes the connection.</summary>
     public CancellationToken ClosedToken => _closed.Token;
 

@@ -17,12 +17,17 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
 
     /// <summary>Closes the connection if the client does not authenticate in time.</summary>
     private readonly TimeLimit _deadline = new(Timeout.InfiniteTimeSpan);
+    private readonly long _connectedAt = Stopwatch.GetTimestamp();
     private Subscriptions? _subscriptions;
     private int _wrongPasswords;
 
     public long Id => id;
 
     public RedisPort Port => port;
+
+    public TimeSpan Age => Stopwatch.GetElapsedTime(_connectedAt);
+
+    public bool HasSubscriptions => _subscriptions is { IsEmpty: false };
 
     /// <summary>The address of this machine that the client has reached.</summary>
     public IPAddress LocalAddress => socket.LocalAddress;
@@ -46,7 +51,7 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
     public bool IsEnding { get; set; }
 
     /// <summary>In RESP2 a message looks like a reply, so a client with subscriptions may send only a few commands.</summary>
-    public bool IsOnlySubscriber => !IsResp3 && _subscriptions is { IsEmpty: false };
+    public bool IsOnlySubscriber => !IsResp3 && HasSubscriptions;
 
     /// <summary>A valid command is neither refused nor queued.</summary>
     public bool RunsAnyCommand => IsAuthenticated && !Transaction.IsOpen && !IsOnlySubscriber;

@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
+using System.Text;
 using DistCache.Caches;
 using DistCache.Guarding;
+using DistCache.Redis.Commands;
 using static DistCache.Redis.PortQuestions;
 
 namespace DistCache.Redis;
@@ -10,12 +12,14 @@ namespace DistCache.Redis;
 /// <code>
 /// unblock: id │ with an error      answer: was blocked
 /// clients: no fields               answer: connected │ blocked
+/// list:    no fields               answer: line │ line │ …
 /// </code>
 /// </summary>
 internal sealed class ClientDirectory : IDisposable
 {
     private const string UnblockQuestion = "redis-ask:unblock";
     private const string CountQuestion = "redis-ask:clients";
+    private const string ListQuestion = "redis-ask:client-list";
 
     /// <summary>Clients send <c>INFO</c> when they connect, so it must not wait long for a member that hangs.</summary>
     private static readonly TimeSpan CountTimeout = TimeSpan.FromMilliseconds(500);
@@ -31,6 +35,7 @@ internal sealed class ClientDirectory : IDisposable
         [
             node.Cluster.Listen(UnblockQuestion, (_, question) => AnswerAsync(question).Forget()),
             node.Cluster.Listen(CountQuestion, (_, question) => question.Reply(Pack([.. CountHere()]))),
+            node.Cluster.Listen(ListQuestion, (_, question) => question.Reply(Pack([.. ListHere().Select(Encoding.ASCII.GetBytes)]))),
         ];
     }
 
@@ -62,7 +67,18 @@ internal sealed class ClientDirectory : IDisposable
         return (counts.Sum(static count => ToNumber(count[0])), counts.Sum(static count => ToNumber(count[1])));
     }
 
+    /// <summary>Returns the lines of <c>CLIENT LIST</c> from the nodes that answer.</summary>
+    public async Task<IEnumerable<string>> ListAsync() =>
+        ListHere()
+            .Concat(
+                from answer in await AskOthersAsync(_node, ListQuestion, []).ConfigureAwait(false)
+                from line in answer
+                select Encoding.ASCII.GetString(line.Span)
+            );
+
     public void Dispose() => Array.ForEach(_listeners, static listener => listener.Dispose());
+
+    private IEnumerable<string> ListHere() => _ports.Keys.SelectMany(ClientList.LinesOf);
 
     private List<ReadOnlyMemory<byte>> CountHere() =>
         [ToField(_ports.Keys.Sum(static port => port.Connections)), ToField(_ports.Keys.Sum(static port => port.Blocked.Count))];

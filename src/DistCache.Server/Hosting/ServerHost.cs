@@ -78,7 +78,7 @@ internal sealed class ServerHost(ServerSettings settings)
         {
             // The Redis port does not know the host "*".
             configuration[Keys.RedisListen] = _redis.ToString();
-            services.AddDistCacheRedisPort(configuration.GetSection(Keys.Redis));
+            services.AddDistCacheRedisPort(configuration.GetSection(Keys.Redis), static options => options.ServesOnlyOthers = true);
         }
     }
 

@@ -156,6 +156,7 @@ internal static class LayerMap
             .. Entrance,
             "Caches.NodeEntrance",
             "Caches.INodeShare",
+            "Caches.NodeStartAction",
             "Caches.IPatchableCache",
             "Transport.ServerCertificate",
             "Hosting.Units",

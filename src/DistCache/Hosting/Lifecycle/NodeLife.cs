@@ -250,7 +250,7 @@ internal sealed class NodeLife
         if (!_node.HasStart)
         {
             LogLocalOnce(DescribeLocalCause());
-            if (replaced is null)
+            if (replaced is null && !_place.HasStartActions)
             {
                 OpenGate();
                 return Task.CompletedTask;
@@ -275,6 +275,7 @@ internal sealed class NodeLife
         {
             await (replaced?.GiveUpAsync() ?? Task.CompletedTask).ConfigureAwait(false);
             await _node.StartAsync(_ending.Token).ConfigureAwait(false);
+            _place.RunStartActions(this);
         }
         catch (OperationCanceledException exception) when (_ending.IsCancellationRequested)
         {

@@ -1,3 +1,4 @@
+using DistCache.Caches;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -36,6 +37,20 @@ internal sealed class NodePlace(IServiceCollection registrations)
             lock (_lock)
             {
                 return _ofHost?.Life ?? _runner;
+            }
+        }
+    }
+
+    public bool HasStartActions => Has(static service => service.ServiceType == typeof(NodeStartAction));
+
+    /// <summary>Only the host's node runs them. Another node would hold on to a port that the host's node needs.</summary>
+    public void RunStartActions(NodeLife started)
+    {
+        if (_hostShare is { } host && host.Shared.Life == started && BuildTool.Name is null && HasStartActions)
+        {
+            foreach (var action in host.Services.GetServices<NodeStartAction>())
+            {
+                action.Run(host.Services);
             }
         }
     }
