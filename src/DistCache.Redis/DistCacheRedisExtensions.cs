@@ -61,14 +61,18 @@ public static class DistCacheRedisExtensions
         services.TryAddSingleton<PortServices>();
         Func<IServiceProvider, object> create = null!;
         create = provider => provider.GetRequiredService<PortServices>().Get(create, read);
-        services.AddSingleton(
-            new NodeStartAction(provider =>
-                RedisPortService
-                    .OpenWithNodeAsync(() => (RedisPortService)create(provider), provider.GetRequiredService<NodeEntrance>().Logger)
-                    .Forget()
-            )
-        );
+        services.AddSingleton(new NodeStartAction(OpenWithNode));
         return services.AddSingleton(typeof(IHostedService), create);
+
+        void OpenWithNode(IServiceProvider provider)
+        {
+            // Whoever has removed or wrapped the hosted service decides when the port opens.
+            if (services.Any(service => !service.IsKeyedService && service.ImplementationFactory == create))
+            {
+                var logger = provider.GetRequiredService<NodeEntrance>().Logger;
+                RedisPortService.OpenWithNodeAsync(() => (RedisPortService)create(provider), logger).Forget();
+            }
+        }
     }
 
     private static NodePorts FindPorts(IServiceProvider provider)

@@ -74,9 +74,4 @@ public sealed class RedisPortOptions
 
     /// <summary>After a wrong password, no other password from the same address is checked for this long.</summary>
     internal TimeSpan DelayAfterWrongPassword { get; set; } = TimeSpan.FromMilliseconds(100);
-
-    /// <summary>
-    /// No service of this process uses the port. It then opens only after the host's checks of the start, and closes before the hand-over.
-    /// </summary>
-    internal bool ServesOnlyOthers { get; set; }
 }

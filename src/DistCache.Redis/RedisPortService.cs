@@ -31,16 +31,13 @@ internal sealed partial class RedisPortService(
     /// <summary>The open port; 0 before the start.</summary>
     public int Port => _port?.Port ?? 0;
 
-    private bool ServesOnlyOthers => settings?.Options.ServesOnlyOthers == true;
-
     /// <summary>Called when the node has joined. If the port cannot be opened, the host's start tries again, and fails.</summary>
     [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "The cache works without the port.")]
     public static async Task OpenWithNodeAsync(Func<RedisPortService> create, ILogger logger)
     {
         try
         {
-            var service = create();
-            await (service.ServesOnlyOthers ? Task.CompletedTask : service.OpenAsync()).ConfigureAwait(false);
+            await create().OpenAsync().ConfigureAwait(false);
         }
         catch (Exception exception)
         {
@@ -58,8 +55,7 @@ internal sealed partial class RedisPortService(
 
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
-    public Task StoppingAsync(CancellationToken cancellationToken) =>
-        ServesOnlyOthers ? DisposeAsync().AsTask() : _port?.WithdrawAsync() ?? Task.CompletedTask;
+    public Task StoppingAsync(CancellationToken cancellationToken) => _port?.WithdrawAsync() ?? Task.CompletedTask;
 
     public Task StopAsync(CancellationToken cancellationToken) => _hasLifecycle ? Task.CompletedTask : DisposeAsync().AsTask();
 

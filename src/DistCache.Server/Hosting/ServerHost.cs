@@ -78,7 +78,8 @@ internal sealed class ServerHost(ServerSettings settings)
         {
             // The Redis port does not know the host "*".
             configuration[Keys.RedisListen] = _redis.ToString();
-            services.AddDistCacheRedisPort(configuration.GetSection(Keys.Redis), static options => options.ServesOnlyOthers = true);
+            services.AddDistCacheRedisPort(configuration.GetSection(Keys.Redis));
+            RedisPortTimes.Wrap(services);
         }
     }
 
