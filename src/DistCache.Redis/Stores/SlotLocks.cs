@@ -70,7 +70,7 @@ internal sealed class SlotLocks(NodeEntrance node)
         return await step().ConfigureAwait(false);
     }
 
-    /// <summary>Takes those of the slots that are free, in one round trip. A slot whose attempt fails is waited for, and fails then.</summary>
+    /// <summary>Takes the slots that are free, in one round trip. A slot whose attempt fails is waited for, and fails then.</summary>
     private async Task TakeFreeAsync(int[] slots)
     {
         var attempts = Array.ConvertAll(slots, slot => TryLockAsync(slot, TimeSpan.Zero));
