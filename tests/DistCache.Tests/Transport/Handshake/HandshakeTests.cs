@@ -245,9 +245,7 @@ internal sealed class HandshakeTests(DataCarrier carrier) : CarrierTest(carrier)
     {
         await using var here = TestNode.Create("here");
         var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-        builder
-            .WebHost.UseKestrelCore()
-            .ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0, listen => listen.Protocols = protocols));
+        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0, Configure));
         await using var web = builder.Build();
         web.Run(context =>
         {
@@ -262,6 +260,25 @@ internal sealed class HandshakeTests(DataCarrier carrier) : CarrierTest(carrier)
         Assert.That(fault, Is.TypeOf<PeerFault>().With.Property("Kind").EqualTo(FaultKind.Refused));
         Assert.That(((PeerFault)fault).Reason, Does.Match(reason));
         await web.StopAsync();
+
+        // Kestrel closes an HTTP/1.1 connection while the dialler may still be writing. That resets the connection, and the dialler may
+        // then never read the answer, and rightly reports a broken connection. So this server waits until the dialler has closed.
+        void Configure(ListenOptions listen)
+        {
+            listen.Protocols = protocols;
+            listen.Use(next =>
+                async connection =>
+                {
+                    await next(connection);
+                    if (protocols == HttpProtocols.Http1)
+                    {
+                        await connection.Transport.Output.FlushAsync();
+                        await Task.Delay(TestNode.Patience, connection.ConnectionClosed)
+                            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                    }
+                }
+            );
+        }
     }
 
     [Test]
