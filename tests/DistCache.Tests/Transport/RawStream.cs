@@ -18,8 +18,7 @@ internal sealed class RawStream : IDisposable
     public RawStream(PeerAddress address, byte[] firstBytes, string path = GrpcProtocol.ExchangePath, HttpMessageInvoker? client = null)
     {
         var isLean = path == GrpcProtocol.ExchangePath && CarrierTest.Current != DistCache.Transport.DataCarrier.Libraries;
-        _client = client
-            ?? new(new SocketsHttpHandler { UseProxy = false, ConnectCallback = isLean ? LeanOpeningStream.ConnectAsync : null });
+        _client = client ?? new(isLean ? LeanHandler() : new SocketsHttpHandler { UseProxy = false });
         _content = new DuplexContent(() => firstBytes);
         var request = new HttpRequestMessage(HttpMethod.Post, new Uri($"http://{address}{path}"))
         {
@@ -118,6 +117,18 @@ internal sealed class RawStream : IDisposable
         _client.Dispose();
         _reader?.Dispose();
     }
+
+    /// <summary>
+    /// The lean opening promises the largest window. With its default of 64 KiB, the client would end the connection as soon as more
+    /// replies than that are unread.
+    /// </summary>
+    private static SocketsHttpHandler LeanHandler() =>
+        new()
+        {
+            UseProxy = false,
+            ConnectCallback = LeanOpeningStream.ConnectAsync,
+            InitialHttp2StreamWindowSize = 16 << 20,
+        };
 
     private static string? Find(HttpResponseMessage response, string name) =>
         response.TrailingHeaders.TryGetValues(name, out var values) || response.Headers.TryGetValues(name, out values)
