@@ -22,6 +22,7 @@ internal static class Program
         ["blue-green"] = BlueGreenSwarm.Run,
         ["counter"] = Changes.CounterSwarm.Run,
         ["lock"] = Locks.LockSwarm.Run,
+        ["cold-start"] = Locks.ColdStartSwarm.Run,
         ["majority"] = Locks.MajoritySwarm.Run,
         ["deployment"] = Deployments.DeploymentSwarm.RunWithoutDisks,
         ["deployment-disks"] = Deployments.DeploymentSwarm.RunWithDisks,

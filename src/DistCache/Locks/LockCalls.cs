@@ -27,6 +27,12 @@ internal readonly record struct LockCall(byte[] Key, TimeSpan Lease, long BeganA
 {
     /// <summary>The lock is going to renew itself: see <see cref="RenewingCall"/>.</summary>
     public bool IsRenewing { get; init; }
+
+    /// <summary>
+    /// The lease with which the entry is stored. A renewing lock gets a longer lease only when it has its holder. So whatever a failed call
+    /// leaves behind, it keeps other callers out for a short time.
+    /// </summary>
+    public TimeSpan FirstLease => IsRenewing && Lease > LockQuorum.LongestConfirmation ? LockQuorum.LongestConfirmation : Lease;
 }
 
 /// <summary>The entry of a lock as its owners have it.</summary>
@@ -329,7 +335,7 @@ internal sealed class LockCalls(
     private Attempt BeginAttempt(LockCall call, LockWaiters.Waiter? waiter, CancellationToken cancellationToken)
     {
         // Each attempt has its own id, because a failed attempt is released in the background.
-        var request = locks.Coordinator.NewAcquire(call.Key, call.Lease, waiter) with
+        var request = locks.Coordinator.NewAcquire(call.Key, call.FirstLease, waiter) with
         {
             IsExpendable = call.IsRenewing && locks.Quorum.ReliesOnVotersAlone,
         };

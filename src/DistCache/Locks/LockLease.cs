@@ -81,9 +81,9 @@ internal sealed class LockLease : ILockLease
         _needsQuorum = _quorum.IsNeeded;
         _acquire = acquire;
         _version = version;
-        _lease = call.Lease;
+        _lease = call.FirstLease;
         _start = start;
-        _duration = call.Lease;
+        _duration = call.FirstLease;
         Token = (long)version.Clock;
         _end = CreateTimer(WatchEnd);
         Set(_end, Left);
@@ -158,9 +158,9 @@ internal sealed class LockLease : ILockLease
             Set(_renewal, (RenewedAfter * Period) - _start.AgeBy(_time));
         }
 
-        if (IsEndless)
+        if (IsEndless || _lease < _call.Lease)
         {
-            await _steps.RunAsync(() => ExtendInTurnAsync(_lease)).ConfigureAwait(false);
+            await _steps.RunAsync(() => ExtendInTurnAsync(_call.Lease)).ConfigureAwait(false);
         }
 
         return IsHeld();
@@ -294,7 +294,7 @@ internal sealed class LockLease : ILockLease
             return;
         }
 
-        var failure = await _steps.RunAsync(() => ExtendInTurnAsync(_lease)).ConfigureAwait(false);
+        var failure = await _steps.RunAsync(() => ExtendInTurnAsync(_call.Lease)).ConfigureAwait(false);
         lock (_lock)
         {
             if (!_isLost && !_isReleased)

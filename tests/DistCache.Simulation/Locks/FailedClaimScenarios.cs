@@ -81,6 +81,25 @@ internal sealed class FailedClaimScenarios : MajorityScenario
         );
     }
 
+    /// <summary>The lease says how long a lock outlives its holder. A caller that was never confirmed is no holder.</summary>
+    [Test]
+    public void Entry_WithALongLease_OutlivesOnlyAConfirmedCallerForLong([Values] bool isConfirmed, [Values(0, 15)] int seconds)
+    {
+        FormWarm();
+        Simulation.Network.Loses = message => !isConfirmed && Open(message) is VoteRequest;
+        var call = Call(Nodes[0], new CacheLockOptions { Lease = TimeSpan.FromHours(1), WaitAtMost = 60 * Second });
+        Simulation.Run((seconds + 0.1) * Second);
+        Assert.That(call.IsCompleted, Is.EqualTo(isConfirmed));
+        Nodes[0].Crash();
+        Simulation.Network.Loses = null;
+        Start(Nodes[0]);
+
+        var waiter = Call(Nodes[1], new CacheLockOptions { WaitAtMost = 120 * Second });
+        Simulation.Run(35 * Second);
+
+        Assert.That(waiter is { IsCompletedSuccessfully: true, Result: not null }, Is.EqualTo(!isConfirmed));
+    }
+
     [Test]
     public void HeldLock_AlsoAfterRenewalsAndWithNewVoters_IsReportedAtOnce([Values(0, 100)] int seconds)
     {

@@ -82,6 +82,15 @@ internal sealed class ChangeFunctionTests
     public void CompareAndSet_OfAnotherVersion_ChangesNothing() =>
         Assert.That(Apply(Set(ChangeCondition.Version, New), "a").Outcome, Is.EqualTo(ChangeOutcome.NotExpected));
 
+    [TestCase("\u0001", 7UL, true)]
+    [TestCase("\u0002", 7UL, false)]
+    [TestCase("\u0001", 0UL, false)]
+    public void CallForALock_ThatMeetsAnEntry_GetsTheLockOnlyIfTheEntryIsItsOwn(string held, ulong ticket, bool isTaken) =>
+        Assert.That(
+            Apply(Set(ChangeCondition.Absent, default) with { Ticket = ticket }, held).Outcome,
+            Is.EqualTo(isTaken ? ChangeOutcome.Changed : ChangeOutcome.NotExpected)
+        );
+
     [Test]
     public void CompareAndSet_ThatKeepsTheExpiration_TakesItsOwnOnlyForANewEntry()
     {

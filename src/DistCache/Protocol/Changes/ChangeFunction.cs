@@ -96,7 +96,10 @@ internal static class ChangeFunction
             ChangeCondition.Absent => !held.Exists,
             _ => held.Exists && held.Version == request.Expected,
         };
-        var isOwnLock = !request.LockId.IsEmpty && held.Exists && held.Value.Span.SequenceEqual(request.LockId.Span);
+
+        // A call for a lock can meet its own entry, if a second leader has copied an abandoned attempt. A refusal would orphan that entry.
+        var lockId = request.Ticket != 0 ? request.Value : request.LockId;
+        var isOwnLock = !lockId.IsEmpty && held.Exists && held.Value.Span.SequenceEqual(lockId.Span);
         if (!isExpected && !isOwnLock)
         {
             return (held, ChangeOutcome.NotExpected, 0);
