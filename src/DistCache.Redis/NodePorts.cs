@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using DistCache.Caches;
+using DistCache.Protocol;
 using DistCache.Redis.Scripts;
 
 namespace DistCache.Redis;
@@ -12,8 +13,8 @@ internal sealed class NodePorts
     {
         Channels = new ChannelHub(node);
         Clients = new ClientDirectory(node);
-        Pops = new ClusterPopGate(node, TimeProvider.System);
-        Scripts = new NodeScripts { Pops = Pops.Local };
+        Pops = new ClusterPopGate(node, () => node.Entries.FindAllWithout(PeerFeatures.GuardedCommits), TimeProvider.System);
+        Stores = new SharedStoreState { Pops = Pops.Local, Trials = new(node) };
         StoredScripts = new StoredScripts(node.Entries.Clock, node.Logger);
         ScriptExchange = new ScriptExchange(node, StoredScripts, Scripts);
     }
@@ -24,7 +25,9 @@ internal sealed class NodePorts
 
     public ClusterPopGate Pops { get; }
 
-    public NodeScripts Scripts { get; }
+    public SharedStoreState Stores { get; }
+
+    public NodeScripts Scripts { get; } = new();
 
     public StoredScripts StoredScripts { get; }
 

@@ -46,7 +46,7 @@ internal sealed class RedisPort : IAsyncDisposable
         Port = ((IPEndPoint)listeners[0].LocalEndPoint!).Port;
         Options = options;
         Shared = shared;
-        Store = new NodeStore(node, applicationTime);
+        Store = new NodeStore(node, applicationTime, watched: null, shared.Stores);
         Map = new ClusterMap(node, TimeProvider.System);
         Passwords = new PasswordCheck(options, node.Logger);
         Log = new PortLog(node.Logger);

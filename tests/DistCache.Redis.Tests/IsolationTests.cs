@@ -23,13 +23,17 @@ internal sealed class IsolationTests
         var (a, b) = ($"{tag}a{hasScript}", $"{tag}b{hasScript}");
         var last = hasScript ? $"EVAL \"return redis.call('decrby','{b}',2)\" 1 {b}" : $"DECRBY {b} 2";
         string[] commands = [$"INCR {a}", .. Enumerable.Range(0, 10).Select(i => $"INCR {tag}other{i}"), $"INCR {a}", last];
-        var writers = OnEachNodeAsync(Rounds, async client => Assert.That(await ExecAsync(client, commands), Does.StartWith("*[:")));
+        var writers = OnEachNodeAsync(Rounds, async client => Assert.That(await client.ExecAsync(commands), Does.StartWith("*[:")));
 
         await OnEachNodeAsync(Rounds, async client =>
         {
             const string Sum = "return (redis.call('get', KEYS[1]) or 0) + (redis.call('get', KEYS[2]) or 0)";
             Assert.That(await client.AskAsync("EVAL", Sum, "2", a, b), Is.EqualTo(":0"));
-            Assert.That(NumbersIn(await ExecAsync(client, $"INCRBY {a} 0", $"INCRBY {b} 0")).Sum(), Is.Zero);
+            Assert.That(NumbersIn(await client.ExecAsync($"INCRBY {a} 0", $"INCRBY {b} 0")).Sum(), Is.Zero);
+            Assert.That(NumbersIn(await client.ExecAsync($"GET {a}", $"GET {b}")).Sum(), Is.Zero, "a transaction that only reads");
+            Assert.That(NumbersIn(await client.ExecAsync($"GET {a}")).Sum() % 2, Is.Zero, "a transaction with one key");
+            Assert.That(await client.AskAsync("EVAL", "return (redis.call('get', KEYS[1]) or 0) % 2", "1", a), Is.EqualTo(":0"));
+            Assert.That(await client.AskAsync("EVAL", "return redis.call('incrby', KEYS[1], 0) % 2", "1", a), Is.EqualTo(":0"));
         });
 
         await writers;
@@ -43,7 +47,7 @@ internal sealed class IsolationTests
         List<long> seen = [];
 
         await Task.WhenAll(
-            OnEachNodeAsync(Rounds, async client => Note(await ExecAsync(client, $"SET {tag}first x", $"INCR {tag}count"))),
+            OnEachNodeAsync(Rounds, async client => Note(await client.ExecAsync($"SET {tag}first x", $"INCR {tag}count"))),
             OnEachNodeAsync(Rounds, async client => Note(await client.AskAsync("INCR", $"{tag}count")))
         );
 
@@ -58,6 +62,49 @@ internal sealed class IsolationTests
         }
     }
 
+    /// <summary>The transfer cannot run again once it has stored its first key, so it must keep the other scripts out.</summary>
+    [Test]
+    public async Task Script_OverTwoSlots_BesideOthersWithOnlyItsSecondKey_IsNeverStoredInPart([Values] bool asTransaction)
+    {
+        const string Add = "redis.call('set', KEYS[#KEYS], (redis.call('get', KEYS[#KEYS]) or 0) + 1) return 1";
+        var (from, to) = ($"from{asTransaction}", $"to{asTransaction}");
+
+        await Task.WhenAll(
+            OnEachNodeAsync(Rounds, async client =>
+                Assert.That(await client.AskAsync("EVAL", $"redis.call('decr', KEYS[1]) {Add}", "2", from, to), Is.EqualTo(":1"))
+            ),
+            OnEachNodeAsync(Rounds, async client =>
+                Assert.That(
+                    await (asTransaction ? client.ExecAsync($"INCR {to}") : client.AskAsync("EVAL", Add, "1", to)),
+                    Does.Not.StartWith("-")
+                )
+            )
+        );
+
+        using var reader = await _nodes.ConnectAsync();
+        Assert.That(NumbersIn(await reader.AskAsync("MGET", from, to)), Is.EqualTo([-3 * Rounds, 6 * Rounds]));
+    }
+
+    /// <summary>The workers are so busy that most of their pops find an item on arrival.</summary>
+    [Test]
+    public async Task BlockingPop_OfAnItemThatATransactionHasPushed_FindsItsLaterWrites([Values("{tag}", "")] string tag)
+    {
+        var (queue, next) = ($"{tag}jobs", 0);
+        var producers = OnEachNodeAsync(Rounds, client =>
+        {
+            var job = Interlocked.Increment(ref next);
+            return client.ExecAsync([$"RPUSH {queue} {job}", .. Enumerable.Repeat($"INCR {tag}filler", 5), $"SET {tag}job{job} text"]);
+        });
+
+        await OnEachNodeAsync(Rounds, async client =>
+        {
+            var job = NumbersIn(await client.AskAsync("BLPOP", queue, "0")).Single();
+            Assert.That(await client.AskAsync("GET", $"{tag}job{job}"), Is.EqualTo("\"text\""));
+        });
+
+        await producers;
+    }
+
     [Test]
     public async Task Transaction_WithManySlots_BesideOneInTheOppositeOrder_Completes()
     {
@@ -69,12 +116,12 @@ internal sealed class IsolationTests
         );
 
         static async Task CheckAsync(PlainClient client, string[] commands) =>
-            Assert.That(NumbersIn(await ExecAsync(client, commands)).Distinct().Count(), Is.EqualTo(1));
+            Assert.That(NumbersIn(await client.ExecAsync(commands)).Distinct().Count(), Is.EqualTo(1));
     }
 
     /// <summary>The scripts do not declare their keys, so each transaction finds out late that it needs the other one's slots.</summary>
     [Test]
-    public async Task Transactions_WhoseScriptsNeedEachOthersSlots_Complete()
+    public async Task Transactions_WhoseScriptsNeedEachOthersSlots_TakeTurns()
     {
         await Task.WhenAll(
             OnEachNodeAsync(10, client => RunAsync(client, "left", "right")),
@@ -84,7 +131,8 @@ internal sealed class IsolationTests
         static async Task RunAsync(PlainClient client, string own, string other)
         {
             var script = $"EVAL \"return redis.call('incr','{other}1') + redis.call('incr','{other}2')\" 0";
-            Assert.That(NumbersIn(await ExecAsync(client, $"INCR {own}1", $"INCR {own}2", script)).Count(), Is.EqualTo(3));
+            var numbers = NumbersIn(await client.ExecAsync($"INCR {own}1", script, $"INCR {own}2")).ToArray();
+            Assert.That(numbers, Is.EqualTo([numbers[0], 2 * numbers[0], numbers[0]]), "each transaction adds 1 to all four keys");
         }
     }
 
@@ -111,14 +159,9 @@ internal sealed class IsolationTests
             ? throw new AssertionException(reply)
             : reply
                 .Split('[', ']', ',', ' ')
-                .Where(static item => item.StartsWith(':'))
-                .Select(static item => long.Parse(item[1..], CultureInfo.InvariantCulture));
-
-    private static async Task<string> ExecAsync(PlainClient client, params string[] commands)
-    {
-        await client.ExpectAsync(string.Join('\n', ["MULTI", .. commands]), ["+OK", .. commands.Select(static _ => "+QUEUED")]);
-        return await client.AskAsync("EXEC");
-    }
+                .Select(static item => item.Trim(':', '"'))
+                .Where(static item => long.TryParse(item, CultureInfo.InvariantCulture, out _))
+                .Select(static item => long.Parse(item, CultureInfo.InvariantCulture));
 
     private Task OnEachNodeAsync(int rounds, Func<PlainClient, Task> act) =>
         Task.WhenAll(

@@ -50,6 +50,13 @@ internal sealed class PlainClient : IDisposable
         }
     }
 
+    /// <summary>Queues typed lines in a transaction, and returns the reply to its <c>EXEC</c>.</summary>
+    public async Task<string> ExecAsync(params string[] commands)
+    {
+        await ExpectAsync(string.Join('\n', ["MULTI", .. commands]), ["+OK", .. commands.Select(static _ => "+QUEUED")]);
+        return await AskAsync("EXEC");
+    }
+
     /// <summary>Waits until <c>INFO</c> has this line.</summary>
     public Task UntilInfoAsync(string line) =>
         Wait.UntilAsync(async () => (await AskAsync("INFO")).Contains($"\n{line}\r", StringComparison.Ordinal), line);

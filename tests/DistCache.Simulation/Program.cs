@@ -21,6 +21,7 @@ internal static class Program
         ["near"] = NearSwarm.Run,
         ["blue-green"] = BlueGreenSwarm.Run,
         ["counter"] = Changes.CounterSwarm.Run,
+        ["transaction"] = Commits.TransactionSwarm.Run,
         ["lock"] = Locks.LockSwarm.Run,
         ["cold-start"] = Locks.ColdStartSwarm.Run,
         ["majority"] = Locks.MajoritySwarm.Run,

@@ -59,6 +59,7 @@ internal sealed class SimulatedNode(
         | PeerFeatures.Clients
         | PeerFeatures.Patches
         | PeerFeatures.Commits
+        | PeerFeatures.GuardedCommits
         | PeerFeatures.OwnerLeases;
 
     /// <summary>Its next process holds no entries.</summary>

@@ -9,18 +9,6 @@ using DistCache.Redis.Protocol;
 
 namespace DistCache.Redis;
 
-/// <summary>A call of a blocking command.</summary>
-/// <param name="Call">The call.</param>
-/// <param name="Keys">The keys to pop from, in the order of preference.</param>
-/// <param name="Type">The type of value that it waits for, as <c>TYPE</c> names it.</param>
-/// <param name="TryAsync">Pops from one key without waiting. Returns the reply, which may be an error, or null if there is no item.</param>
-internal sealed record BlockingPop(
-    CommandCall Call,
-    ReadOnlyMemory<byte>[] Keys,
-    string Type,
-    Func<ReadOnlyMemory<byte>, ValueTask<Reply?>> TryAsync
-);
-
 /// <summary>
 /// The clients of one port that wait for an item, in one line for each key and type. When any node reports a write to a key, one round pops
 /// for the clients in its line, in order, and stops at the first pop that finds nothing. So a push costs the same however many clients
@@ -60,10 +48,11 @@ internal sealed class BlockedClients(NodeEntrance node, ClusterPopGate gate) : I
         {
             // An item whose report is still on its way belongs to the clients that came earlier.
             await Wake(Encoding.UTF8.GetString(key.Span)).ConfigureAwait(false);
-            if (!client.Loop.IsGone && await pop.TryAsync(key).ConfigureAwait(false) is { } reply)
-            {
-                return reply;
-            }
+        }
+
+        if (!client.Loop.IsGone && await pop.TryInTurnAsync(pop.Call.Store, pop.Keys).ConfigureAwait(false) is { } reply)
+        {
+            return reply;
         }
 
         var waiter = new Waiter(pop);
@@ -224,7 +213,13 @@ internal sealed class BlockedClients(NodeEntrance node, ClusterPopGate gate) : I
                     return;
                 }
 
-                earlier = await gate.RunAsync(waiter.Pop.Keys, () => ServeAsync(waiter)).ConfigureAwait(false);
+                earlier = await gate.RunAsync(waiter.Pop.Keys, () => ServeInTurnAsync(waiter)).ConfigureAwait(false);
+            }
+            catch (RedisException)
+            {
+                // The keys could not be locked, as in a failover. The client waits on.
+                RetryLater(line);
+                return;
             }
             catch (Exception exception)
             {
@@ -244,8 +239,28 @@ internal sealed class BlockedClients(NodeEntrance node, ClusterPopGate gate) : I
         }
     }
 
+    /// <summary>A client with several keys locks them all, so that it chooses among them between two transactions.</summary>
+    private async Task<Waiter?> ServeInTurnAsync(Waiter waiter)
+    {
+        if (waiter.Pop.Keys.Length == 1)
+        {
+            return await ServeAsync(waiter, waiter.Pop.Call.Store).ConfigureAwait(false);
+        }
+
+        var store = waiter.Pop.Call.Client.Port.Store;
+        var (locks, earlier) = (new SlotLocks(store), default(Waiter));
+        await locks.RunAsync(waiter.Pop.Keys, ServeLockedAsync).ConfigureAwait(false);
+        return earlier;
+
+        async ValueTask<Reply> ServeLockedAsync()
+        {
+            earlier = await ServeAsync(waiter, store.Holding(locks)).ConfigureAwait(false);
+            return Reply.Null;
+        }
+    }
+
     /// <summary>Pops from the client's first key that has an item. If an earlier client waits for that item, returns that client.</summary>
-    private async Task<Waiter?> ServeAsync(Waiter waiter)
+    private async Task<Waiter?> ServeAsync(Waiter waiter, RedisStore store)
     {
         await waiter.Turn.WaitAsync().ConfigureAwait(false);
         try
@@ -260,7 +275,7 @@ internal sealed class BlockedClients(NodeEntrance node, ClusterPopGate gate) : I
                 var first = FirstIn(line);
                 if (first == waiter)
                 {
-                    await TryPopAsync(line, waiter).ConfigureAwait(false);
+                    await TryPopAsync(line, waiter, store).ConfigureAwait(false);
                 }
                 else if (await HasTypeAsync(line, waiter).ConfigureAwait(false))
                 {
@@ -280,16 +295,24 @@ internal sealed class BlockedClients(NodeEntrance node, ClusterPopGate gate) : I
     private async Task<bool> HasEntryAsync(Line line)
     {
         var read = await node.Entries.ReadAsync(line.Key, default, CancellationToken.None).ConfigureAwait(false);
-        if (read.Verdict == ReadVerdict.Unknown && line.RetryPause.IsCompleted)
+        if (read.Verdict == ReadVerdict.Unknown)
         {
-            line.RetryPause = Task.Delay(RetryDelay);
-            WakeAfterAsync(line, line.RetryPause).Forget();
+            RetryLater(line);
         }
 
         return read.IsHit;
     }
 
-    private async Task TryPopAsync(Line line, Waiter waiter)
+    private void RetryLater(Line line)
+    {
+        if (line.RetryPause.IsCompleted)
+        {
+            line.RetryPause = Task.Delay(RetryDelay);
+            WakeAfterAsync(line, line.RetryPause).Forget();
+        }
+    }
+
+    private async Task TryPopAsync(Line line, Waiter waiter, RedisStore store)
     {
         if (waiter.Pop.Call.Client.Loop.IsGone)
         {
@@ -297,12 +320,12 @@ internal sealed class BlockedClients(NodeEntrance node, ClusterPopGate gate) : I
             return;
         }
 
-        var reply = await waiter.Pop.TryAsync(line.Key).ConfigureAwait(false);
+        var reply = await waiter.Pop.TryInTurnAsync(store, line.Key).ConfigureAwait(false);
         if (reply is { Kind: ReplyKind.Error } error && error.Bytes.Span.StartsWith("WRONGTYPE"u8))
         {
             // As in Redis, the client waits on if its key gets another type. Only the target of a move makes that an error.
             var hasType = await HasTypeAsync(line, waiter).ConfigureAwait(false);
-            reply = hasType ? await waiter.Pop.TryAsync(line.Key).ConfigureAwait(false) : null;
+            reply = hasType ? await waiter.Pop.TryInTurnAsync(store, line.Key).ConfigureAwait(false) : null;
         }
 
         if (reply is not null)

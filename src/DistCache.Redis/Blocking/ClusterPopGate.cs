@@ -8,8 +8,10 @@ using static DistCache.Redis.PortQuestions;
 namespace DistCache.Redis;
 
 /// <summary>
-/// Takes a pop's turn in the <see cref="PopGate"/> of every node. A turn ends after <c>Replication.Timeout</c> at the latest, so neither a
-/// crashed node nor a long transaction holds up the other side for longer. The <see cref="PortQuestions"/> have empty answers:
+/// Keeps pops and transactions apart while release 0.4 is a member, which locks neither. This class takes a pop's turn in the
+/// <see cref="PopGate"/> of each such member, and takes the turns of their pops in this node's gate. A turn ends after
+/// <c>Replication.Timeout</c> at the latest, so neither a crashed node nor a long transaction holds up the other side for longer. The
+/// <see cref="PortQuestions"/> have empty answers:
 /// <code>
 /// enter: rank │ slot │ slot │ …      answered when the pop is admitted
 /// leave: rank
@@ -24,6 +26,7 @@ internal sealed class ClusterPopGate : IDisposable
     private static readonly TimeSpan PortlessPause = TimeSpan.FromSeconds(5);
 
     private readonly NodeEntrance _node;
+    private readonly Func<IEnumerable<Member>> _findEarlierReleases;
     private readonly TimeProvider _time;
     private readonly IDisposable[] _listeners;
     private readonly ConcurrentDictionary<(string Sender, long Rank), TaskCompletionSource> _remotePops = new();
@@ -31,9 +34,9 @@ internal sealed class ClusterPopGate : IDisposable
     /// <summary>The members that have no gate, with the timestamp at which they said so.</summary>
     private readonly ConcurrentDictionary<NodeIdentity, long> _portless = new();
 
-    public ClusterPopGate(NodeEntrance node, TimeProvider time)
+    public ClusterPopGate(NodeEntrance node, Func<IEnumerable<Member>> findEarlierReleases, TimeProvider time)
     {
-        (_node, _time) = (node, time);
+        (_node, _findEarlierReleases, _time) = (node, findEarlierReleases, time);
         _listeners =
         [
             node.Cluster.Listen(EnterQuestion, (_, question) => EnterAsync(question).Forget()),
@@ -43,28 +46,28 @@ internal sealed class ClusterPopGate : IDisposable
 
     public PopGate Local { get; } = new();
 
-    /// <summary>Runs a pop while no node runs a transaction that writes the slots of these keys.</summary>
+    /// <summary>Runs a pop while no node of release 0.4 runs a transaction that writes the slots of these keys.</summary>
     public async Task<T> RunAsync<T>(ReadOnlyMemory<byte>[] keys, Func<Task<T>> pop)
     {
+        if (FindPorts() is not [_, ..] ports)
+        {
+            return await pop().ConfigureAwait(false);
+        }
+
         var (slots, rank) = (PopGate.SlotsOf(keys), (long)_node.Entries.Clock.Next());
-        var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        var ports = FindPorts();
         try
         {
             var question = Pack([ToField(rank), .. slots.Select(static slot => ToField(slot))]);
-            var turn = Local.EnterPop(slots, (ulong)rank);
-            var admitted = Task.WhenAny(turn.Admitted, HoldAsync(turn, ended.Task));
-            await Task.WhenAll(admitted, AskToEnterAsync(ports, question)).ConfigureAwait(false);
+            await AskToEnterAsync(ports, question).ConfigureAwait(false);
             return await pop().ConfigureAwait(false);
         }
         finally
         {
-            ended.SetResult();
             Array.ForEach(ports, member => AskAsync(_node, member, LeaveQuestion, Pack(ToField(rank))).Forget());
         }
     }
 
-    /// <summary>The other members, except those that have just been found to have no Redis port.</summary>
+    /// <summary>The members of earlier releases, except those that have just been found to have no Redis port.</summary>
     public Member[] FindPorts()
     {
         foreach (var outdated in _portless.Where(member => _time.GetElapsedTime(member.Value) >= PortlessPause))
@@ -72,7 +75,7 @@ internal sealed class ClusterPopGate : IDisposable
             _portless.TryRemove(outdated);
         }
 
-        return [.. _node.Topology.Current.Others.Where(member => !_portless.ContainsKey(member.Record.Identity))];
+        return [.. _findEarlierReleases().Where(member => !_portless.ContainsKey(member.Record.Identity))];
     }
 
     public void Dispose() => Array.ForEach(_listeners, static listener => listener.Dispose());

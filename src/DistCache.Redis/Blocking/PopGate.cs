@@ -3,8 +3,8 @@ using DistCache.Entries;
 namespace DistCache.Redis;
 
 /// <summary>
-/// Lets the transactions of this node take turns with the pops for blocked clients, so that such a pop never sees half a transaction. Turns
-/// of the same side, and turns without a common slot, run together.
+/// Lets the transactions of this node take turns with the pops for the blocked clients of release 0.4, so that such a pop never sees half a
+/// transaction. Turns of the same side, and turns without a common slot, run together.
 /// </summary>
 /// <remarks>
 /// A pop enters the gates of all nodes at once, so the order of arrival differs between the nodes and could cause a deadlock. Turns are
@@ -40,7 +40,7 @@ internal sealed class PopGate
         }
     }
 
-    /// <summary>The commit of a script is admitted at once, because it holds the locks of its slots, which a blocked move needs.</summary>
+    /// <summary>A commit is admitted at once, because it holds the locks of its slots, which a blocked move needs.</summary>
     public Turn EnterCommit(IEnumerable<ReadOnlyMemory<byte>> keys)
     {
         var turn = EnterTransaction(SlotsOf(keys));

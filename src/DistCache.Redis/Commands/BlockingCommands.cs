@@ -45,7 +45,7 @@ internal static class BlockingCommands
         var word = Encoding.ASCII.GetBytes(name);
         var other = new CommandCall(CommandTable.Find(word)!, [word, .. arguments], call.Store, call.Client) { IsResp3 = call.IsResp3 };
 
-        // A blocked client must hold no memory, so each of its attempts counts by itself.
+        // A blocked client must hold no memory, so each of its commands counts by itself.
         return call.MayBlock ? call.Client.Runner.RunAsync(other) : RedisClient.RunAsync(other);
     }
 
@@ -53,9 +53,9 @@ internal static class BlockingCommands
     {
         return RunAsync(new BlockingPop(call, call.From(1)[..^1].ToArray(), type, PopOneAsync), call[call.Count - 1], Reply.NullArray);
 
-        async ValueTask<Reply?> PopOneAsync(ReadOnlyMemory<byte> key)
+        static async ValueTask<Reply?> PopOneAsync(CommandCall step, ReadOnlyMemory<byte> key)
         {
-            var reply = await TryAsync(call, key).ConfigureAwait(false);
+            var reply = await TryAsync(step, key).ConfigureAwait(false);
             return reply is { Kind: not ReplyKind.Error } popped ? Reply.Array([Reply.Of(key), .. popped.Items ?? [popped]]) : reply;
         }
     }
@@ -69,7 +69,7 @@ internal static class BlockingCommands
         }
 
         return RunAsync(
-            new BlockingPop(call, [call[1]], "list", _ => TryAsync(call, call.From(1)[..^1].ToArray())),
+            new BlockingPop(call, [call[1]], "list", static (step, _) => TryAsync(step, step.From(1)[..^1].ToArray())) { IsMove = true },
             call[call.Count - 1],
             Reply.Null
         );
@@ -78,7 +78,7 @@ internal static class BlockingCommands
     private static ValueTask<Reply> PopManyAsync(CommandCall call, string type)
     {
         var keys = call.From(0)[3..MultiPop.ReadArguments(call, type == "list" ? ("LEFT", "RIGHT") : ("MIN", "MAX")).EndAt].ToArray();
-        var pop = new BlockingPop(call, keys, type, key => TryAsync(call, ["1"u8.ToArray(), key, .. call.From(3 + keys.Length)]));
+        var pop = new BlockingPop(call, keys, type, (step, key) => TryAsync(step, ["1"u8.ToArray(), key, .. call.From(3 + keys.Length)]));
         return RunAsync(pop, call[1], Reply.NullArray);
     }
 
@@ -92,20 +92,9 @@ internal static class BlockingCommands
     private static async ValueTask<Reply> RunAsync(BlockingPop pop, ReadOnlyMemory<byte> seconds, Reply ifNotBlocking)
     {
         var timeout = TimeoutOf(seconds.Span);
-        if (pop.Call.MayBlock)
-        {
-            return await pop.Call.Client.Port.Blocked.PopAsync(pop, timeout).ConfigureAwait(false);
-        }
-
-        foreach (var key in pop.Keys)
-        {
-            if (await pop.TryAsync(key).ConfigureAwait(false) is { } reply)
-            {
-                return reply;
-            }
-        }
-
-        return ifNotBlocking;
+        return pop.Call.MayBlock
+            ? await pop.Call.Client.Port.Blocked.PopAsync(pop, timeout).ConfigureAwait(false)
+            : await pop.TryEachAsync(pop.Call, pop.Keys).ConfigureAwait(false) ?? ifNotBlocking;
     }
 
     private static TimeSpan TimeoutOf(ReadOnlySpan<byte> text) =>

@@ -27,6 +27,24 @@ internal static class MessageCommands
         ),
     ];
 
+    public static ChannelKind KindOf(Command publish) => publish.Name == "publish" ? ChannelKind.Plain : ChannelKind.Shard;
+
+    /// <summary>Sends the messages of a script whose writes are stored, together and in their order. Nobody needs their counts.</summary>
+    public static async ValueTask PublishForScriptAsync(IEnumerable<CommandCall> messages)
+    {
+        try
+        {
+            var sends = messages.Select(static call =>
+                call.Client.Port.Channels.SendAsync(KindOf(call.Command), call[1], call[2]).AsTask()
+            );
+            await Task.WhenAll(sends).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (exception is RedisException or DistCacheUnavailableException or ArgumentException)
+        {
+            throw new RedisException($"ERR the writes of the script took effect, but its PUBLISH failed: {exception.Message}");
+        }
+    }
+
     private static async ValueTask<Reply> PublishAsync(CommandCall call, ChannelKind kind) =>
         Reply.Of(await call.Client.Port.Channels.PublishAsync(kind, call[1], call[2]).ConfigureAwait(false));
 

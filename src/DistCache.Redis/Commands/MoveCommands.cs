@@ -1,7 +1,6 @@
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Redis.Protocol;
-using DistCache.Redis.Scripts;
 using DistCache.Redis.Values;
 using static DistCache.Redis.Commands.Command;
 
@@ -35,11 +34,9 @@ internal static class MoveCommands
     private static bool HasCommits(CommandCall call) => call.Node.Entries.FindMemberWithout(PeerFeatures.Commits) is null;
 
     /// <summary>Runs a move in its turn. Inside a script, the script's commit stores the move.</summary>
-    private static ValueTask<Reply> InTurnAsync(CommandCall call, bool movesElement, Func<Move, ValueTask<Reply>> steps) =>
-        call.Store.RunExclusivelyAsync([call[1], call[2]], async () =>
-            await TryCommitAsync(call, movesElement, steps).ConfigureAwait(false)
-            ?? await RunStepsAsync(call, movesElement, steps).ConfigureAwait(false)
-        );
+    private static async ValueTask<Reply> InTurnAsync(CommandCall call, bool movesElement, Func<Move, ValueTask<Reply>> steps) =>
+        await TryCommitAsync(call, steps).ConfigureAwait(false)
+        ?? await call.Store.RunExclusivelyAsync([call[1], call[2]], () => RunStepsAsync(call, movesElement, steps)).ConfigureAwait(false);
 
     /// <summary>An element in the target cannot always be taken back, so no other client may take it from the source meanwhile.</summary>
     private static ValueTask<Reply> RunStepsAsync(CommandCall call, bool movesElement, Func<Move, ValueTask<Reply>> steps) =>
@@ -48,29 +45,17 @@ internal static class MoveCommands
             : steps(new Move(call));
 
     /// <summary>Runs the steps on staged entries, and stores both keys together. Null if they cannot be stored together.</summary>
-    private static async ValueTask<Reply?> TryCommitAsync(CommandCall call, bool movesElement, Func<Move, ValueTask<Reply>> steps)
+    private static ValueTask<Reply?> TryCommitAsync(CommandCall call, Func<Move, ValueTask<Reply>> steps)
     {
-        if (call.Store is not NodeStore || HasOneKey(call) || !HasOneSlot(call) || !HasCommits(call))
-        {
-            return null;
-        }
+        return call.Store is NodeStore && !HasOneKey(call) && HasOneSlot(call) && HasCommits(call)
+            ? new AtomicRun(call.Store, [call[1], call[2]], StageAsync).TryRunAsync()
+            : default;
 
-        var usedBytes = call.Store.Memory.UsedBytes;
-        for (var attempt = 0; attempt < MoveAttempts; attempt++)
+        async ValueTask<StagedAttempt> StageAsync()
         {
-            call.Store.Memory.Rewind(usedBytes);
-            var staged = new StagingStore(call.Store, budget: null) { IsRetry = attempt > 0 };
-            await staged.FetchAsync(call[2], withValue: movesElement).ConfigureAwait(false);
-            await staged.FetchAsync(call[1], withValue: true).ConfigureAwait(false);
-            var reply = await steps(new Move(call.With(staged))).ConfigureAwait(false);
-            var outcome = staged.HasWrites ? await staged.CommitTogetherAsync().ConfigureAwait(false) : CommitOutcome.Stored;
-            if (outcome != CommitOutcome.Conflict)
-            {
-                return outcome == CommitOutcome.Stored ? reply : null;
-            }
+            var staged = new StagingStore(call.Store) { ReadsToChange = true };
+            return new(staged, await steps(new Move(call.With(staged))).ConfigureAwait(false));
         }
-
-        throw new RedisException("ERR nothing was moved: other clients changed the keys during each attempt");
     }
 
     /// <summary>Runs the steps that follow the write of the target. Their failure must not claim that nothing was changed.</summary>
@@ -234,7 +219,7 @@ internal static class MoveCommands
                 attempt == 0
                     ? CommitOutcome.Unsupported
                     : await store
-                        .CommitAsync([new(call[1], copied.Version, new RedisUpdate(null))], reservesRetry: true)
+                        .CommitAsync([new(call[1], copied.Version, new RedisUpdate(null))], CommitMode.ReservesRetry)
                         .ConfigureAwait(false);
             var isRemoved =
                 outcome == CommitOutcome.Unsupported

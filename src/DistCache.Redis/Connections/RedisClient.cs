@@ -76,7 +76,7 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
     public void Reset()
     {
         _subscriptions?.Clear();
-        EndTransaction();
+        EndTransaction().Watches.Clear();
         if (IsAuthenticated && port.Options.Password is not null)
         {
             _deadline.CancelAfter(port.Options.AuthenticationTimeout);
@@ -133,6 +133,7 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
         finally
         {
             _deadline.Dispose();
+            Transaction.Watches.Clear();
             Runner.Dispose();
             _subscriptions?.Dispose();
         }

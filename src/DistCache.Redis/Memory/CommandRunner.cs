@@ -31,6 +31,13 @@ internal sealed class CommandRunner(RedisPort port, ClientSocket socket) : IDisp
     public ValueTask<Reply> RunAsync(CommandCall call) =>
         call is { Command.Name: "exec" } or { Command.IsBlocking: true, MayBlock: true } ? RunStepsAsync(call) : RunCountedAsync(call);
 
+    /// <summary>
+    /// Runs all commands of a transaction as one step. Returns null if the step declines with <see cref="Reply.Null"/>, or if it needs more
+    /// memory than a command may have. Nothing is changed then.
+    /// </summary>
+    public async ValueTask<Reply?> TryRunAsOneStepAsync(CommandCall call) =>
+        await RunCountedAsync(call, ifTooLarge: Reply.Null).ConfigureAwait(false) is { Kind: not ReplyKind.Null } reply ? reply : null;
+
     public void Dispose() => Unsent.Dispose();
 
     /// <summary>A write counts its arguments when it stores them. Other commands may turn them into text or into a message.</summary>
@@ -77,7 +84,7 @@ internal sealed class CommandRunner(RedisPort port, ClientSocket socket) : IDisp
         }
     }
 
-    private async ValueTask<Reply> RunCountedAsync(CommandCall call)
+    private async ValueTask<Reply> RunCountedAsync(CommandCall call, Reply? ifTooLarge = null)
     {
         var (budget, isStep) = (port.Commands, !call.MayBlock);
 
@@ -112,6 +119,11 @@ internal sealed class CommandRunner(RedisPort port, ClientSocket socket) : IDisp
             store.ForgetUnsent();
             var largestBytes = budget.LargestBytes - earlierBytes;
             admittedBytes = Math.Min(largestBytes, memory.NeededBytes * (admittedBytes == 0 ? 1 : Growth));
+            if (memory.NeededBytes > largestBytes && ifTooLarge is { } substitute)
+            {
+                return substitute;
+            }
+
             if (memory.NeededBytes > largestBytes || !await TryWaitAsync(admittedBytes).ConfigureAwait(false))
             {
                 port.Log.OutOfBudget(call.Command.Name, socket.RemoteAddress, memory.NeededBytes + earlierBytes, budget.LimitBytes);

@@ -87,8 +87,15 @@ internal sealed class ChannelHub : IDisposable
 
         // The question goes first. Otherwise a subscriber could receive the message and unsubscribe before it is counted.
         var counting = CountReceiversAsync(kind, channel);
-        await _node.Cluster.PublishBytesAsync([.. Encoding.UTF8.GetBytes(PrefixOf(kind)), .. channel.Span], message).ConfigureAwait(false);
+        await SendAsync(kind, channel, message).ConfigureAwait(false);
         return await counting.ConfigureAwait(false);
+    }
+
+    /// <summary>Publishes a message without counting its receivers.</summary>
+    public async ValueTask SendAsync(ChannelKind kind, ReadOnlyMemory<byte> channel, ReadOnlyMemory<byte> message)
+    {
+        Check(kind, channel);
+        await _node.Cluster.PublishBytesAsync([.. Encoding.UTF8.GetBytes(PrefixOf(kind)), .. channel.Span], message).ConfigureAwait(false);
     }
 
     /// <summary>How many subscriptions on all nodes would receive a message on the channel.</summary>

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using DistCache.Redis.Protocol;
-using DistCache.Redis.Values;
 
 namespace DistCache.Redis.Scripts;
 
@@ -13,10 +12,6 @@ internal sealed class NodeScripts
     private readonly Lock _lock = new();
     private readonly ScriptTable<Script> _compiled = new(MaximumBytes);
     private readonly ConcurrentDictionary<ScriptBudget, bool> _running = new();
-    private readonly SemaphoreSlim[] _turns = [.. Enumerable.Range(0, 1_024).Select(static _ => new SemaphoreSlim(1))];
-
-    /// <summary>Keeps blocked clients from popping in the middle of a commit.</summary>
-    public PopGate Pops { get; init; } = new();
 
     public Script? Find(string hash)
     {
@@ -31,9 +26,6 @@ internal sealed class NodeScripts
             ? throw new RedisException($"ERR the script has {source.Length} bytes; at most {Script.MaximumSourceBytes} are allowed")
             : Find(Script.HashOf(source.Span))
                 ?? await ScriptThreads.RunAsync(() => Add(Script.Compile(source.Span))).ConfigureAwait(false);
-
-    /// <summary>This node's scripts with the same key take turns, because only one of them could commit.</summary>
-    public SemaphoreSlim TurnOf(ReadOnlyMemory<byte> key) => _turns[(uint)BytesComparer.Instance.GetHashCode(key) % _turns.Length];
 
     /// <summary>Runs a function on a script thread, with a new budget that <see cref="TryKill"/> can end.</summary>
     public Task<T> RunAsync<T>(TimeSpan longestRun, Func<ScriptBudget, T> run) =>

@@ -4,7 +4,7 @@ using DistCache.Redis.Protocol;
 
 namespace DistCache.Redis.Scripts;
 
-/// <summary>A compiled script. It is immutable, so all runs share it.</summary>
+/// <summary>A compiled script. Its code is immutable, so all runs share it.</summary>
 /// <param name="Hash">The SHA-1 hash of the source, in lower case.</param>
 /// <param name="Code">The byte code.</param>
 /// <param name="SizeBytes">An upper estimate of the memory that the byte code takes.</param>
@@ -21,6 +21,8 @@ internal sealed record Script(string Hash, FunctionCode Code, long SizeBytes, bo
         + "ifARGV[3]~='-1'thenredis.call('EXPIRE',KEYS[1],ARGV[3])endreturn1";
 
     private static readonly string[] KnownFlags = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+
+    public KeyForecast Forecast { get; } = new();
 
     public static string HashOf(ReadOnlySpan<byte> source) => Convert.ToHexStringLower(SHA1.HashData(source));
 

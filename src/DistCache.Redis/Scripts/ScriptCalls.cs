@@ -6,11 +6,6 @@ namespace DistCache.Redis.Scripts;
 /// <summary>The commands that one run of a script sends with <c>redis.call</c> and <c>redis.pcall</c>.</summary>
 internal sealed class ScriptCalls(CommandCall caller, StagingStore store, ScriptBudget budget, bool isReadOnly)
 {
-    private readonly List<CommandCall> _messages = [];
-
-    /// <summary>The calls of <c>PUBLISH</c>, which wait for the commit.</summary>
-    public IReadOnlyList<CommandCall> Messages => _messages;
-
     /// <summary>The script has called <c>redis.setresp(3)</c>.</summary>
     public bool IsResp3 { get; set; }
 
@@ -59,9 +54,16 @@ internal sealed class ScriptCalls(CommandCall caller, StagingStore store, Script
     private Reply Postpone(Command command, ReadOnlyMemory<byte>[] arguments)
     {
         budget.Keep(BytesOf(arguments));
-        _messages.Add(new CommandCall(command, arguments, caller.Store, caller.Client));
-        var kind = command.Name == "publish" ? ChannelKind.Plain : ChannelKind.Shard;
-        return Reply.Of(budget.Wait(new ValueTask<long>(caller.Client.Port.Channels.CountReceiversAsync(kind, arguments[1]))));
+        store.Messages.Add(new CommandCall(command, arguments, caller.Store, caller.Client));
+
+        // Counting the receivers takes a question to every node.
+        return Sandbox.Current.DiscardsResults
+            ? Reply.Zero
+            : Reply.Of(
+                budget.Wait(
+                    new ValueTask<long>(caller.Client.Port.Channels.CountReceiversAsync(MessageCommands.KindOf(command), arguments[1]))
+                )
+            );
     }
 
     private Reply Run(Command command, ReadOnlyMemory<byte>[] arguments)

@@ -32,7 +32,19 @@ internal readonly record struct KeyChange(ReadOnlyMemory<byte> Key, EntryVersion
     }
 }
 
-/// <summary>How a commit has ended.</summary>
+/// <summary>What a commit asks of its leader besides its keys.</summary>
+internal enum CommitMode
+{
+    Plain,
+
+    /// <summary>After a conflict, other clients' commands on these keys wait a moment for the next attempt.</summary>
+    ReservesRetry,
+
+    /// <summary>The caller has no lock, so the commit is a conflict while anybody holds the lock of the slot.</summary>
+    Guarded,
+}
+
+/// <summary>How a commit has ended, from the best outcome to the worst.</summary>
 internal enum CommitOutcome
 {
     Stored,
@@ -40,6 +52,6 @@ internal enum CommitOutcome
     /// <summary>A key has changed, and nothing was stored.</summary>
     Conflict,
 
-    /// <summary>Nothing was stored, and the keys must be written one by one.</summary>
+    /// <summary>Nothing was stored, because the keys cannot be committed in this way.</summary>
     Unsupported,
 }

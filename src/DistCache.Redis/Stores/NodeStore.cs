@@ -18,12 +18,12 @@ namespace DistCache.Redis;
 /// <param name="node">This node.</param>
 /// <param name="time">The clock of expirations.</param>
 /// <param name="watched">The versions that a transaction expects of its keys when it first writes them.</param>
-/// <param name="recent">The collections that the stores of one port share.</param>
+/// <param name="shared">What the stores of the node share.</param>
 internal sealed class NodeStore(
     NodeEntrance node,
     TimeProvider time,
     ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion>? watched = null,
-    RecentCollections? recent = null
+    SharedStoreState? shared = null
 ) : RedisStore(time)
 {
     /// <summary>Values up to this length do not count as unsent bytes: the limit on concurrent commands already bounds them.</summary>
@@ -33,7 +33,6 @@ internal sealed class NodeStore(
     private static readonly long MaximumUnsentBytes = Math.Min(256 << 20, BufferBudget.DefaultBytes);
 
     private readonly OperationObserver _observer = new(CacheUse.RedisPort, node.HotKeys);
-    private readonly RecentCollections _recent = recent ?? new();
     private readonly StrongBox<long> _unsentBytes = new();
     private CommandMemory _memory = CommandMemory.Unlimited;
     private Action<ReadOnlyMemory<byte>, EntryVersion>? _written;
@@ -41,19 +40,6 @@ internal sealed class NodeStore(
 
     /// <summary>The part of <see cref="UnsentBytes"/> that this store's command has added.</summary>
     private long _ownUnsentBytes;
-
-    /// <summary>What an entry is read for.</summary>
-    private enum Purpose
-    {
-        /// <summary>The whole value may become a reply.</summary>
-        Reply,
-
-        /// <summary>A reply is computed from the value.</summary>
-        Inspection,
-
-        /// <summary>A write depends on the entry.</summary>
-        Change,
-    }
 
     private static RedisException Unanswered => new("ERR nothing was changed: the nodes that have the key did not answer in time");
 
@@ -67,7 +53,18 @@ internal sealed class NodeStore(
 
     public NodeEntrance Node => node;
 
-    /// <summary>The locks of the transaction that this store belongs to.</summary>
+    public SharedStoreState Shared { get; } = shared ?? new();
+
+    /// <inheritdoc/>
+    public override NodeStore Root => this;
+
+    /// <inheritdoc cref="SlotGuards.AreUsedByAll"/>
+    public bool HasGuards => SlotGuards.AreUsedByAll(node);
+
+    /// <summary>Other nodes may have replicas or near copies.</summary>
+    public bool HasOtherCopies => node.Topology.Current is not { IsAlone: true, Owners.Length: 1 };
+
+    /// <summary>The locks of the transaction or blocked pop that this store belongs to.</summary>
     public SlotLocks? HeldLocks { get; private init; }
 
     public int MaximumValueBytes => node.Options.Memory.MaximumValueBytes;
@@ -92,11 +89,14 @@ internal sealed class NodeStore(
         return store;
     }
 
+    /// <inheritdoc cref="TrialWrites.WaitAsync"/>
+    public Task WaitForNewOwnersAsync(Slot slot) => Shared.Trials?.WaitAsync(slot) ?? Task.CompletedTask;
+
     /// <summary>The command has dropped the values that it has read.</summary>
     public void ForgetUnsent() => AddUnsent(-_ownUnsentBytes);
 
     /// <summary>Returns a store over the same entries, with its own count of unsent bytes.</summary>
-    public NodeStore ForClient() => new(node, Time, watched: null, _recent);
+    public NodeStore ForClient() => new(node, Time, watched: null, Shared);
 
     /// <summary>The same entries, for a command that must know the key and the version of each of its writes.</summary>
     public NodeStore Reporting(Action<ReadOnlyMemory<byte>, EntryVersion> written)
@@ -134,24 +134,29 @@ internal sealed class NodeStore(
         }
     }
 
-    /// <summary>The same entries for the commands of a transaction.</summary>
-    /// <exception cref="WatchException">Thrown by the first write to a key that has changed.</exception>
-    public NodeStore ForTransaction(ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion> versions, SlotLocks? locks) =>
-        new(node, Time, versions, _recent) { HeldLocks = locks };
+    /// <summary>The same entries for commands that hold locks.</summary>
+    /// <param name="locks">The locks.</param>
+    /// <param name="versions">The watched keys. The first write to one that has changed throws <see cref="WatchException"/>.</param>
+    public NodeStore Holding(SlotLocks locks, ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion>? versions = null) =>
+        new(node, Time, versions, Shared) { HeldLocks = locks };
+
+    /// <inheritdoc/>
+    public override ValueTask<RedisEntry> ReadForAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue, ReadPurpose purpose) =>
+        purpose == ReadPurpose.Change ? ReadCertainlyAsync(key, isUse, withValue) : ReadAsync(key, isUse, withValue, purpose);
 
     /// <inheritdoc/>
     public override ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse = true, bool withValue = true) =>
-        ReadAsync(key, isUse, withValue, Purpose.Reply);
+        ReadAsync(key, isUse, withValue, ReadPurpose.Reply);
 
     /// <inheritdoc/>
     public override async ValueTask<Reply> InspectAsync(ReadOnlyMemory<byte> key, Func<RedisEntry, Reply> function, bool isUse = true)
     {
         // Only one command at a time can use a recent collection, and waiting for it is faster than reading the whole entry.
-        var queue = _recent.Knows(key) ? QueueOf(key) : null;
+        var queue = Shared.Recent.Knows(key) ? QueueOf(key) : null;
         await (queue?.WaitAsync() ?? Task.CompletedTask).ConfigureAwait(false);
         try
         {
-            var entry = await ReadAsync(key, isUse, withValue: true, Purpose.Inspection).ConfigureAwait(false);
+            var entry = await ReadAsync(key, isUse, withValue: true, ReadPurpose.Inspection).ConfigureAwait(false);
             var reply = function(entry);
             Release(key, entry.Value);
 
@@ -166,11 +171,7 @@ internal sealed class NodeStore(
     }
 
     /// <inheritdoc/>
-    public override void Release(ReadOnlyMemory<byte> key, RedisValue? value) => _recent.Keep(key, value);
-
-    /// <summary>The version that a transaction depends on; default if there is no entry.</summary>
-    public async ValueTask<EntryVersion> ReadVersionAsync(ReadOnlyMemory<byte> key) =>
-        (await ReadCertainlyAsync(key, isUse: false, withValue: false).ConfigureAwait(false)).Version;
+    public override void Release(ReadOnlyMemory<byte> key, RedisValue? value) => Shared.Recent.Keep(key, value);
 
     /// <inheritdoc/>
     public override async ValueTask<bool> TryWriteAsync(
@@ -181,11 +182,11 @@ internal sealed class NodeStore(
         Lifetime? lifetime
     )
     {
-        Check(key.Span);
+        RedisKeys.Check(key.Span);
         if (condition == ChangeCondition.Version && _reservation?.TryUse(key) == true)
         {
             KeyChange change = new(key, expected, new RedisUpdate(value, lifetime));
-            return await CommitAsync([change], reservesRetry: false).ConfigureAwait(false) == CommitOutcome.Stored;
+            return await CommitAsync([change], CommitMode.Plain).ConfigureAwait(false) == CommitOutcome.Stored;
         }
 
         var isWatched = TryGetWatched(key, out var version);
@@ -212,6 +213,11 @@ internal sealed class NodeStore(
             return true;
         }
 
+        if (value is null)
+        {
+            NoteRemoval(key);
+        }
+
         AdmitWrite(bytes.Length);
         var packed = (value as CollectionValue)?.Packed;
         var request = new CompareAndSetRequest(
@@ -228,6 +234,7 @@ internal sealed class NodeStore(
             EndsAt = lifetime?.EndsAt ?? 0,
             Patch = packed?.PatchSince(expected),
             ReservesRetry = RetryReservation.Current is not null,
+            LeavesTombstone = value is null && condition == ChangeCondition.Absent,
         };
         var reply = await ChangeAsync(request).ConfigureAwait(false);
         var isWritten = reply.Outcome == ChangeOutcome.Changed;
@@ -248,12 +255,18 @@ internal sealed class NodeStore(
     }
 
     /// <inheritdoc/>
-    public override async ValueTask<CommitOutcome> CommitAsync(IReadOnlyList<KeyChange> changes, bool reservesRetry)
+    public override async ValueTask<CommitOutcome> CommitAsync(IReadOnlyList<KeyChange> changes, CommitMode mode)
     {
-        var request = new CommitRequest([.. changes.Select(PartOf)], reservesRetry, 0);
+        CommitPart[] guard = mode == CommitMode.Guarded ? [SlotGuards.IsFree(SlotLocks.SlotOf(changes[0].Key))] : [];
+        var request = new CommitRequest([.. guard, .. changes.Select(PartOf)], mode == CommitMode.ReservesRetry, 0);
         if (request.Size.Bytes > CommitSize.MaximumBytes || node.Entries.FindMemberWithout(PeerFeatures.Commits) is not null)
         {
             return CommitOutcome.Unsupported;
+        }
+
+        foreach (var removal in request.Parts.Where(static part => part.Action == CommitAction.Remove))
+        {
+            NoteRemoval(removal.Key);
         }
 
         AdmitWrite(request.Size.Bytes);
@@ -289,7 +302,7 @@ internal sealed class NodeStore(
     /// <inheritdoc/>
     public override async ValueTask<long?> IncrementAsync(ReadOnlyMemory<byte> key, long by)
     {
-        Check(key.Span);
+        RedisKeys.Check(key.Span);
         if (TryGetWatched(key, out _))
         {
             return await base.IncrementAsync(key, by).ConfigureAwait(false);
@@ -307,7 +320,7 @@ internal sealed class NodeStore(
     /// </summary>
     public override async ValueTask<bool> TryRemoveCopiesAsync(ReadOnlyMemory<byte> key, bool mustBeAtomic)
     {
-        if (node.Topology.Current is { IsAlone: true, Owners.Length: 1 } || TryGetWatched(key, out _))
+        if (!HasOtherCopies || TryGetWatched(key, out _))
         {
             return true;
         }
@@ -325,7 +338,7 @@ internal sealed class NodeStore(
 
     /// <inheritdoc/>
     public override ValueTask<Reply> RunExclusivelyAsync(IEnumerable<ReadOnlyMemory<byte>> keys, Func<ValueTask<Reply>> command) =>
-        HeldLocks?.RunWithinAsync(keys, command) ?? new SlotLocks(node).RunAsync(keys, command);
+        HeldLocks?.RunWithinAsync(keys, command) ?? new SlotLocks(this).RunAsync(keys, command);
 
     /// <inheritdoc/>
     public override async ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue)
@@ -344,9 +357,18 @@ internal sealed class NodeStore(
         return watched?.TryGetValue(key, out version) == true;
     }
 
+    /// <summary>In a cluster the tombstone tells <c>WATCH</c> of a removal.</summary>
+    private void NoteRemoval(ReadOnlyMemory<byte> key)
+    {
+        if (!HasOtherCopies)
+        {
+            Shared.MissingWatched.NoteRemoval(key);
+        }
+    }
+
     private CommitPart PartOf(KeyChange change)
     {
-        Check(change.Key.Span);
+        RedisKeys.Check(change.Key.Span);
         var part = (TryGetWatched(change.Key, out var version) ? change with { Expected = version } : change).ToPart();
         return part.Value.Length <= MaximumValueBytes ? part : throw RedisValue.TooLong(change.Update!.Value.Value!.TypeName);
     }
@@ -360,40 +382,16 @@ internal sealed class NodeStore(
             (_, true) => Operation.TryRemove,
         };
 
-    private static void Check(ReadOnlySpan<byte> key)
-    {
-        if (key.Length > EntryKey.MaximumBytes)
-        {
-            throw new RedisException($"ERR the key has {key.Length} bytes; at most {EntryKey.MaximumBytes} are allowed");
-        }
-
-        if (!KeySpaces.Has(key, KeyTraits.Unlisted))
-        {
-            return;
-        }
-
-        if (KeySpaces.Lock.Contains(key))
-        {
-            throw new RedisException("ERR a key cannot begin with the byte FF, which locks have");
-        }
-
-        if (KeySpaces.RateLimit.Contains(key))
-        {
-            throw new RedisException("ERR a key cannot begin with the bytes FC 72 61 74 65 FC, which rate limits have");
-        }
-
-        throw new RedisException($"ERR a key cannot begin with the reserved bytes {Convert.ToHexString(KeySpaces.Of(key).Prefix)}");
-    }
-
     /// <summary>
     /// Reads an entry and confirms a miss with the leader if necessary. While the former owners of a key are silent, only its leader can
     /// say that there is no entry. A command that writes nothing after a miss would otherwise never ask the leader.
     /// </summary>
     private async ValueTask<RedisEntry> ReadCertainlyAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue)
     {
+        await WaitForNewOwnersAsync(Slot.Of(key.Span)).ConfigureAwait(false);
         for (var isRepeated = false; ; isRepeated = true)
         {
-            var held = await ReadAsync(key, isUse, withValue, Purpose.Change).ConfigureAwait(false);
+            var held = await ReadAsync(key, isUse, withValue, ReadPurpose.Change).ConfigureAwait(false);
             if (
                 !held.IsUnknown
                 || (await ChangeAsync(CompareAndSetRequest.IsAbsent(key)).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed
@@ -414,26 +412,26 @@ internal sealed class NodeStore(
     /// Reads an entry. A read for a change never treats a missing answer as a miss, whatever <see cref="ReplicationOptions.OnReadFailure"/>
     /// says.
     /// </summary>
-    private async ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue, Purpose purpose)
+    private async ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue, ReadPurpose purpose)
     {
-        Check(key.Span);
-        var isForChange = purpose == Purpose.Change;
+        RedisKeys.Check(key.Span);
+        var isForChange = purpose == ReadPurpose.Change;
         var mode = new ReadMode
         {
             IsUse = isUse,
             WithValue = withValue,
             IsForChange = isForChange,
-            Admit = purpose == Purpose.Reply ? AdmitReply : Admit,
+            Admit = purpose == ReadPurpose.Reply ? AdmitReply : Admit,
             Reserve = Memory == CommandMemory.Unlimited ? null : Reserve,
         };
 
         // A command that changes a value reads it first. That read is no hit or miss of the client.
         using var operation = isForChange ? null : _observer.Observe(Operation.Get, key.Span);
-        var isRecent = withValue && purpose != Purpose.Reply && _recent.Knows(key);
+        var isRecent = withValue && purpose != ReadPurpose.Reply && Shared.Recent.Knows(key);
         var read = isRecent
             ? await node.Entries.ReadAsync(key, mode with { WithValue = false }, CancellationToken.None).ConfigureAwait(false)
             : default;
-        var value = read.IsHit ? _recent.Take(key, read.Version) : null;
+        var value = read.IsHit ? Shared.Recent.Take(key, read.Version) : null;
         if (!isRecent || (read.IsHit && value is null))
         {
             var length = withValue ? Memory.GuessLength(key) : 0;
@@ -470,7 +468,7 @@ internal sealed class NodeStore(
             {
                 EndsAt = read.EndsAt,
             }
-            : new RedisEntry { IsUnknown = read.Verdict == ReadVerdict.Unknown };
+            : new RedisEntry { IsUnknown = read.Verdict == ReadVerdict.Unknown, RemovedAt = read.Version };
     }
 
     /// <summary>A hedged read has the answers of two owners at once.</summary>
@@ -529,9 +527,11 @@ internal sealed class NodeStore(
 
     private async ValueTask<ChangeReply> ChangeAsync(ChangeRequest request)
     {
+        await WaitForNewOwnersAsync(Slot.Of(request.Key.Span)).ConfigureAwait(false);
+        var onlyChecks = request is CommitRequest { HasWrites: false };
         Memory.BeginWrite();
         var reply = await node.Entries.ChangeAsync(request, ChangeMode.ContinuesInline, CancellationToken.None).ConfigureAwait(false);
-        if (reply.Outcome is ChangeOutcome.NotExpected or ChangeOutcome.NoNumber)
+        if (onlyChecks || reply.Outcome is ChangeOutcome.NotExpected or ChangeOutcome.NoNumber)
         {
             Memory.CancelWrite();
         }
@@ -544,7 +544,7 @@ internal sealed class NodeStore(
             ChangeOutcome.TooLarge => throw TooLarge,
             ChangeOutcome.NotUpgraded => throw new RedisException("ERR a node of an earlier release is a member: finish the upgrade"),
             ChangeOutcome.TooFewMembers => throw TooFewMembers,
-            ChangeOutcome.Unknown => throw Unknown,
+            ChangeOutcome.Unknown when !onlyChecks => throw Unknown,
             _ => throw Unanswered,
         };
     }

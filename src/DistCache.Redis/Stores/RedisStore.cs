@@ -22,6 +22,15 @@ internal readonly record struct RedisEntry(RedisValue? Value, EntryVersion Versi
     /// <summary>The absolute expiration by the owner's clock, in milliseconds since 1970; 0 if there is none or it is unknown.</summary>
     public long EndsAt { get; init; }
 
+    /// <summary>For a missing entry, the version of its tombstone; default if there is none.</summary>
+    public EntryVersion RemovedAt { get; init; }
+
+    /// <summary>The entry after a write that is not stored yet.</summary>
+    public RedisEntry After(RedisValue? value, Lifetime? lifetime, ulong version) =>
+        value is null or { IsEmpty: true } || lifetime?.Remaining.Left <= 0
+            ? default
+            : new RedisEntry(value, new EntryVersion(version, 0), lifetime?.Remaining ?? Remaining) { EndsAt = lifetime?.EndsAt ?? EndsAt };
+
     /// <summary>Another value for this entry. An existing entry keeps its expiration, and a new entry has none.</summary>
     public RedisUpdate With(RedisValue value) => new(value, Exists ? null : RemainingTime.Unlimited);
 }
@@ -30,6 +39,19 @@ internal readonly record struct RedisEntry(RedisValue? Value, EntryVersion Versi
 /// <param name="Value">The new value; null or empty to remove the entry.</param>
 /// <param name="Lifetime">When it expires; null to keep the expiration.</param>
 internal readonly record struct RedisUpdate(RedisValue? Value, Lifetime? Lifetime = null);
+
+/// <summary>What an entry is read for.</summary>
+internal enum ReadPurpose
+{
+    /// <summary>The whole value may become a reply.</summary>
+    Reply,
+
+    /// <summary>A reply is computed from the value.</summary>
+    Inspection,
+
+    /// <summary>A write depends on the entry, so a read that is not answered never counts as a miss.</summary>
+    Change,
+}
 
 /// <summary>The entries that commands read and change.</summary>
 /// <param name="time">The clock of expirations.</param>
@@ -54,6 +76,9 @@ internal abstract class RedisStore(TimeProvider time)
     /// <summary>Counts the memory of the command that uses this store.</summary>
     public virtual CommandMemory Memory => CommandMemory.Unlimited;
 
+    /// <summary>The store of the connection, on which a staging store builds; null for a call from C#.</summary>
+    public virtual NodeStore? Root => null;
+
     /// <summary>The queues of this process. A simulated process has its own, because it never releases them after its crash.</summary>
     public SemaphoreSlim[] Queues { get; init; } = ProcessQueues;
 
@@ -67,6 +92,10 @@ internal abstract class RedisStore(TimeProvider time)
     /// <param name="isUse">Renews a sliding expiration.</param>
     /// <param name="withValue">False if only version and expiration matter.</param>
     public abstract ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse = true, bool withValue = true);
+
+    /// <summary>Reads an entry for a store that builds on this one.</summary>
+    public virtual ValueTask<RedisEntry> ReadForAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue, ReadPurpose purpose) =>
+        ReadAsync(key, isUse, withValue);
 
     /// <summary>Stores or removes an entry.</summary>
     /// <param name="key">The key.</param>
@@ -141,9 +170,9 @@ internal abstract class RedisStore(TimeProvider time)
     }
 
     /// <summary>Stores keys of one slot, all or none.</summary>
-    /// <param name="changes">Distinct keys, of which at least one is written.</param>
-    /// <param name="reservesRetry">After a conflict, other clients' commands on these keys wait a moment for the next attempt.</param>
-    public virtual ValueTask<CommitOutcome> CommitAsync(IReadOnlyList<KeyChange> changes, bool reservesRetry) =>
+    /// <param name="changes">Distinct keys. Only a guarded commit may lack a write.</param>
+    /// <param name="mode">What else the leader must do.</param>
+    public virtual ValueTask<CommitOutcome> CommitAsync(IReadOnlyList<KeyChange> changes, CommitMode mode) =>
         new(CommitOutcome.Unsupported);
 
     /// <summary>Computes a reply from an entry. The function must not change or keep a collection that it gets.</summary>
@@ -172,7 +201,7 @@ internal abstract class RedisStore(TimeProvider time)
 
     /// <summary>Reads an entry on which a write depends. A read that is not answered never counts as a miss.</summary>
     public virtual ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue) =>
-        ReadAsync(key, withValue: withValue);
+        ReadForAsync(key, isUse: true, withValue, ReadPurpose.Change);
 
     /// <summary>Null if this store's command has entered its queues already.</summary>
     protected virtual SemaphoreSlim? QueueOf(ReadOnlyMemory<byte> key) => Queues[QueueIndexOf(key)];

@@ -65,4 +65,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node's ticket store records the first use of a new cookie.</summary>
     TicketUses = 524_288,
+
+    /// <summary>The node leads commits that only check their keys, and its Redis port keeps the lock of a slot in that slot.</summary>
+    GuardedCommits = 1_048_576,
 }

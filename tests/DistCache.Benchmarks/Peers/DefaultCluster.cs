@@ -56,7 +56,8 @@ internal sealed class DefaultCluster : IAsyncDisposable
         _host?.Dispose();
     }
 
-    private static async Task<IHost> JoinAsync(string listen, string[] seeds, int megabytes)
+    /// <summary>Starts a node in this process, and waits until all seeds own keys.</summary>
+    public static async Task<IHost> JoinAsync(string listen, string[] seeds, int megabytes, Action<IServiceCollection>? add = null)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddDistCache(options =>
@@ -65,6 +66,7 @@ internal sealed class DefaultCluster : IAsyncDisposable
             options.Memory.SizeLimit = megabytes > 0 ? (long)megabytes << 20 : options.Memory.SizeLimit;
             Array.ForEach(seeds, options.Cluster.Seeds.Add);
         });
+        add?.Invoke(builder.Services);
         var host = builder.Build();
         await host.StartAsync();
         var cluster = host.Services.GetRequiredService<DistCacheCluster>();

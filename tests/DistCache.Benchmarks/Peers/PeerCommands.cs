@@ -26,6 +26,8 @@ internal static class PeerCommands
         ["idle"] = arguments => IdleNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["tls"] = arguments => TlsNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["redis"] = arguments => RedisPortNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
+        ["queues"] = arguments => QueueNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
+        ["queue-node"] = arguments => QueueNumbers.ServeAsync(arguments).GetAwaiter().GetResult(),
         ["collections"] = arguments => CollectionNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["disk"] = arguments => DiskNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["dashboard"] = arguments => DashboardNumbers.RunAsync(arguments).GetAwaiter().GetResult(),

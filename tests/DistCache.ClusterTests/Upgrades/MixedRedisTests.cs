@@ -7,24 +7,10 @@ internal sealed class MixedRedisTests : ServerTest
     private const int Keys = 12;
 
     [Test]
-    public async Task Ports_OfBothReleases_ShareLargeCollectionsAndMessages([Values("0.2", "0.3")] string release)
+    public async Task Ports_OfBothReleases_ShareLargeCollectionsAndMessages([Values("0.2", "0.3", "0.4")] string release)
     {
-        var (program, oldPort) = (await ReleasedNode.GetProgramAsync(release), $"{FreePorts.Take()}");
-        Variables["DistCache__Replication__MinimumMembers"] = "2";
-        var server = await ServeAsync();
-        string[] settings =
-        [
-            $"--RedisPort={oldPort}",
-            $"--DistCache:Cluster:Name={ClusterNames.OfThisTest}",
-            "--DistCache:Cluster:Listen=127.0.0.1:0",
-            $"--DistCache:Cluster:Seeds:0={server.Peer}",
-            "--DistCache:Cluster:JoinTimeout=00:00:50",
-            "--DistCache:Replication:Timeout=00:00:10",
-            "--DistCache:Replication:MinimumMembers=2",
-        ];
-        await using var old = ChildProcess.Start(Programs.DotNet, [program, NodeHost.ConsoleRole, .. settings]);
-        await old.ReadLineAsync();
-        await server.WaitForOwnersAsync(2);
+        var (server, old, oldPort) = await StartBothAsync(release);
+        await using var _ = old;
         var filler = new string('x', 10_000);
 
         await AssertRepliesAsync(
@@ -60,6 +46,56 @@ internal sealed class MixedRedisTests : ServerTest
             await subscriber.ReadAfterAsync("news");
             await ServerProcess.RedisAtAsync(from, $"PUBLISH news from:{from}");
             Assert.That(await subscriber.ReadAfterAsync("from:"), Is.EqualTo(from));
+        }
+    }
+
+    /// <summary>Each script reads and writes two slots, so without a common lock the scripts of the two ports would fail halfway.</summary>
+    [Test]
+    public async Task Scripts_ThroughBothReleases_TakeTurns()
+    {
+        const int Rounds = 60;
+        const string Transfer =
+            "EVAL \"for i = 1, 2 do redis.call('set', KEYS[i], (redis.call('get', KEYS[i]) or 0) + 1) end return 1\" 2 left right";
+        const string Compare = "EVAL \"return redis.call('get', KEYS[1]) == redis.call('get', KEYS[2])\" 2 left right";
+        var (server, old, oldPort) = await StartBothAsync("0.4");
+        await using var _ = old;
+        string[] commands = [.. Enumerable.Repeat<string[]>([Transfer, Compare], Rounds).SelectMany(static pair => pair)];
+
+        var replies = await Task.WhenAll(ServerProcess.RedisAtAsync(oldPort, commands), server.RedisAsync(commands));
+
+        Assert.That(replies.SelectMany(static lines => lines), Is.All.EqualTo("1"));
+        Assert.That(
+            await server.RedisAsync("MULTI", "GET left", "GET right", "EXEC"),
+            Is.EqualTo(["OK", "QUEUED", "QUEUED", "120", "120"])
+        );
+    }
+
+    private async Task<(ServerProcess Server, ChildProcess Old, string OldPort)> StartBothAsync(string release)
+    {
+        var (program, oldPort) = (await ReleasedNode.GetProgramAsync(release), $"{FreePorts.Take()}");
+        Variables["DistCache__Replication__MinimumMembers"] = "2";
+        var server = await ServeAsync();
+        string[] settings =
+        [
+            $"--RedisPort={oldPort}",
+            $"--DistCache:Cluster:Name={ClusterNames.OfThisTest}",
+            "--DistCache:Cluster:Listen=127.0.0.1:0",
+            $"--DistCache:Cluster:Seeds:0={server.Peer}",
+            "--DistCache:Cluster:JoinTimeout=00:00:50",
+            "--DistCache:Replication:Timeout=00:00:10",
+            "--DistCache:Replication:MinimumMembers=2",
+        ];
+        var old = ChildProcess.Start(Programs.DotNet, [program, NodeHost.ConsoleRole, .. settings]);
+        try
+        {
+            await old.ReadLineAsync();
+            await server.WaitForOwnersAsync(2);
+            return (server, old, oldPort);
+        }
+        catch
+        {
+            await old.DisposeAsync();
+            throw;
         }
     }
 

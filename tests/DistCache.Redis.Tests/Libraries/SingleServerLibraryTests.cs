@@ -59,6 +59,17 @@ internal sealed class SingleServerLibraryTests() : LibraryFixture(isSingleServer
     }
 
     [Test]
+    public async Task Queue_WithProducersAndConsumersOnEachNode_DeliversEachMessageWholeAndOnce(
+        [Values("bull.mjs", "rsmq.mjs")] string script,
+        [Values("{queue}", "queue")] string prefix
+    )
+    {
+        await using var process = Ioredis.Start(script, [prefix, "1000", .. Ports]);
+
+        (await process.WaitForExitAsync(TimeSpan.FromMinutes(6))).EnsureSuccess();
+    }
+
+    [Test]
     public Task RedisPy_OnSeveralNodes_Works() => RunPythonAsync("use_redis_py.py", Ports);
 
     [Test]

@@ -40,9 +40,8 @@ internal sealed class PopGateTests
         );
         var gate = nodes.Hosts[0].Services.GetRequiredService<NodePorts>().Pops;
         using var endless = gate.Local.EnterTransaction(null);
-        Assert.That(await gate.RunAsync(["k"u8.ToArray()], static () => Task.FromResult(true)).WaitAsync(Wait.DefaultTimeout));
 
-        // As from a node that crashes before it leaves the gate.
+        // As from a node of release 0.4 that crashes before it leaves the gate.
         var node = nodes.Hosts[0].Services.GetRequiredService<NodeEntrance>();
         var question = PortQuestions.Pack(PortQuestions.ToField(1), PortQuestions.ToField(7));
         var asking = PortQuestions.AskAsync(node, node.Topology.Current.Self, "redis-ask:pop-enter", question);

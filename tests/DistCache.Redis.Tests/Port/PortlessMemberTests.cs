@@ -12,7 +12,7 @@ internal sealed class PortlessMemberTests
     {
         await using var nodes = await RedisNodes.StartAsync(2, ports: 1);
         var (node, time, asked) = (nodes.Hosts[0].Services.GetRequiredService<NodeEntrance>(), new SetTimestamps(), 0);
-        using var gate = new ClusterPopGate(node, time);
+        using var gate = new ClusterPopGate(node, findEarlierReleases: () => node.Topology.Current.Others, time);
 
         // A suspected member is not asked, so a busy machine may need several pops to find out.
         await Wait.UntilAsync(async () =>

@@ -100,7 +100,6 @@ internal sealed class TransactionPopTests(int writingNode, bool isScript)
             return;
         }
 
-        await _writer.ExpectAsync(string.Join('\n', ["MULTI", .. commands]), ["+OK", .. commands.Select(static _ => "+QUEUED")]);
-        Assert.That(await _writer.AskAsync("EXEC"), Does.StartWith("*[:1"));
+        Assert.That(await _writer.ExecAsync(commands), Does.StartWith("*[:1"));
     }
 }

@@ -17,7 +17,7 @@ internal sealed class ScriptCommitTests
     {
         var store = new InterruptedStore("read b", static store => store.Set('a', "5"u8));
 
-        await RunAsync("redis.call('set', 'b', redis.call('get', 'a'))", store);
+        await RunAsync("redis.call('getset', 'b', redis.call('get', 'a'))", store);
 
         Assert.That(store.ToString(), Is.EqualTo("a=5 b=5"));
     }

@@ -12,14 +12,14 @@ public sealed class CommitScenarios
     private const string Transfer = "DECR {k}a; INCR {k}b";
 
     [Test]
-    public void KeyThatWasOnlyRead_ChangedJustBeforeTheCommit_PreventsAllWrites()
+    public void KeyThatWasOnlyRead_ChangedJustBeforeTheCommit_MakesTheScriptRunAgain()
     {
         using var port = new PortCluster();
-        var reply = port.RunUntilSent($"GET {{k}}c; {Transfer}", static request => request is CommitRequest);
+        var reply = port.RunUntilSent($"GET {{k}}c; {Transfer}", static request => request is CommitRequest, PortCluster.RunStagedAsync);
 
-        port.Await(PortCluster.RunAsync(port.Leader, "SET {k}c 1"));
+        port.Await(PortCluster.RunAsync(port.Leader, "SET {k}c 7"));
 
-        Assert.That((port.Await(reply), port.Ask("GET {k}a", "GET {k}b")), Is.EqualTo(("conflict", "|")));
+        Assert.That((port.Await(reply), port.Ask("GET {k}a", "GET {k}b")), Is.EqualTo(("7,-1,1", "-1|1")));
     }
 
     [Test]

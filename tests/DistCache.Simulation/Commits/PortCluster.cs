@@ -3,7 +3,6 @@ using DistCache.Protocol;
 using DistCache.Redis;
 using DistCache.Redis.Commands;
 using DistCache.Redis.Protocol;
-using DistCache.Redis.Scripts;
 using DistCache.Simulation.Replication;
 using static DistCache.Simulation.Replication.CacheCluster;
 
@@ -17,7 +16,7 @@ internal sealed class PortCluster : IDisposable
         Cluster = cluster ?? new CacheCluster(3);
         foreach (var node in Cluster.Nodes.Where(_ => !hasCommits))
         {
-            node.Features &= ~PeerFeatures.Commits;
+            node.Features &= ~(PeerFeatures.Commits | PeerFeatures.GuardedCommits);
         }
 
         var owners = Cluster.Form().OwnersOf("k", Cluster.Nodes[0]);
@@ -35,19 +34,27 @@ internal sealed class PortCluster : IDisposable
     public SimulatedNode Caller { get; }
 
     /// <summary>Runs a command. Commands with semicolons between them are staged and committed as the calls of a script are.</summary>
-    public static async Task<string> RunAsync(SimulatedNode node, string line)
-    {
-        var store = new NodeStore(CacheOf(node).Caches.Entrance, CacheOf(node).Engine.Context.Time) { Queues = [new(1)] };
-        var calls = Array.ConvertAll(line.Split("; "), command => CallOf(command, store));
-        try
-        {
-            return TextOf(calls is [var only] ? await RedisClient.RunAsync(only) : await RunScriptAsync(calls, store));
-        }
-        catch (RedisException exception)
-        {
-            return exception.Message;
-        }
-    }
+    public static Task<string> RunAsync(SimulatedNode node, string line) =>
+        RunAsync(node, line, static (calls, store) =>
+            calls is [var only] ? RedisClient.RunAsync(only) : RunScriptAsync(calls, store, hasReplies: false)
+        );
+
+    /// <summary>Runs commands as a script that returns all their replies, or as a transaction in one slot.</summary>
+    public static Task<string> RunStagedAsync(SimulatedNode node, string line) =>
+        RunAsync(node, line, static (calls, store) => RunScriptAsync(calls, store, hasReplies: true));
+
+    /// <summary>Runs commands as a transaction over several slots does: one after another, under the locks of their keys.</summary>
+    public static Task<string> RunUnderLocksAsync(SimulatedNode node, string line) =>
+        RunAsync(node, line, static (calls, store) => store.RunExclusivelyAsync(calls.Select(static call => call[1]), async () =>
+            {
+                List<Reply> replies = [];
+                foreach (var call in calls)
+                {
+                    replies.Add(await RedisClient.RunAsync(call));
+                }
+
+                return Reply.Array([.. replies]);
+            }));
 
     /// <summary>Runs commands one after another on a running node, and joins their replies.</summary>
     public string Ask(params string[] lines) =>
@@ -60,11 +67,11 @@ internal sealed class PortCluster : IDisposable
     }
 
     /// <summary>Begins a command, and runs until it has sent such a request.</summary>
-    public Task<string> RunUntilSent(string line, Func<PeerRequest, bool> isAwaited)
+    public Task<string> RunUntilSent(string line, Func<PeerRequest, bool> isAwaited, Func<SimulatedNode, string, Task<string>>? run = null)
     {
         var isSent = false;
         Simulation.Network.Sent = (_, message) => isSent |= message is StampedRequest stamped && isAwaited(stamped.Request);
-        var reply = RunAsync(Caller, line);
+        var reply = (run ?? RunAsync)(Caller, line);
         StepUntil(() => isSent);
         Simulation.Network.Sent = null;
         return reply;
@@ -83,21 +90,40 @@ internal sealed class PortCluster : IDisposable
 
     public void Dispose() => Cluster.Dispose();
 
-    /// <summary>Lua needs a thread that it can block, so this method stands in for the interpreter.</summary>
-    private static async Task<Reply> RunScriptAsync(CommandCall[] calls, NodeStore store)
+    private static async Task<string> RunAsync(SimulatedNode node, string line, Func<CommandCall[], NodeStore, ValueTask<Reply>> run)
     {
-        var staged = new StagingStore(store, budget: null) { Repetition = Repetition.WithAnyReply };
-        foreach (var call in calls)
+        var store = new NodeStore(CacheOf(node).Caches.Entrance, CacheOf(node).Engine.Context.Time) { Queues = [new(1)] };
+        try
         {
-            await staged.FetchAsync(call[1], withValue: true);
+            return TextOf(await run(Array.ConvertAll(line.Split("; "), command => CallOf(command, store)), store));
         }
-
-        foreach (var call in calls)
+        catch (RedisException exception)
         {
-            await call.Command.Run(call.With(staged));
+            return exception.Message;
         }
+        catch (DistCacheUnavailableException exception)
+        {
+            return $"ERR {exception.Message}";
+        }
+    }
 
-        return await staged.TryCommitAsync() ? Reply.Ok : Reply.Of("conflict");
+    /// <summary>Lua needs a thread that it can block, so this method stands in for the interpreter.</summary>
+    private static async ValueTask<Reply> RunScriptAsync(CommandCall[] calls, NodeStore store, bool hasReplies)
+    {
+        var run = new AtomicRun(store, calls.Select(static call => call[1]), StageAsync) { MayWriteKeyByKey = true };
+        return (await run.TryRunAsync())!.Value;
+
+        async ValueTask<StagedAttempt> StageAsync()
+        {
+            var staged = new StagingStore(store) { Repetition = hasReplies ? Repetition.WithSameReply : Repetition.WithAnyReply };
+            List<Reply> replies = [];
+            foreach (var call in calls)
+            {
+                replies.Add(await call.Command.Run(call.With(staged)));
+            }
+
+            return new(staged, hasReplies ? Reply.Array([.. replies]) : Reply.Ok);
+        }
     }
 
     private static CommandCall CallOf(string line, NodeStore store)

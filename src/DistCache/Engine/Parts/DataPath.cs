@@ -128,7 +128,15 @@ internal sealed class DataPath
         // Atomic operations.
         var nextEntryWriter = new NextEntryWriter(context, ReplicaWrites, NearDirectory);
         var commitWriter = new CommitWriter(context, nextEntryWriter, ReplicaWrites, NearDirectory);
-        var commitRound = new CommitRound(context, NewPresent, nextEntryWriter, commitWriter, stalled, pauseDetector, RunningWrites);
+        var commitRound = new CommitRound(
+            context,
+            part => NewPresent(part.Key, isUse: part.IsWrite),
+            nextEntryWriter,
+            commitWriter,
+            stalled,
+            pauseDetector,
+            RunningWrites
+        );
         Leader = new ChangeLeader(
             NewRound,
             new CommitTurns(commitRound, time, replication.Timeouts).RunAsync,
@@ -154,7 +162,8 @@ internal sealed class DataPath
         ChangeRound NewRound(IReadOnlyList<PendingChange> batch) =>
             new(batch, context, NewPresent(batch[0].Request.Key), nextEntryWriter, pauseDetector, RunningWrites);
 
-        PresentEntry NewPresent(ReadOnlyMemory<byte> key) => new(key, context, OwnerLease, Copies.Outdated, ReplicaWrites.Overtaken);
+        PresentEntry NewPresent(ReadOnlyMemory<byte> key, bool isUse = true) =>
+            new(key, context, OwnerLease, Copies.Outdated, ReplicaWrites.Overtaken) { IsUse = isUse };
     }
 
     public CopyTracking Copies { get; }

@@ -41,8 +41,14 @@ internal static class KeySpaces
     /// <summary>The notice with the address of a node's Redis port.</summary>
     public static readonly KeySpace RedisPort = Row([0xFF, 0xFD], "redis-port:", KeyKind.Internal, LikeLock);
 
-    /// <summary>The lock of a slot, for Redis commands with several keys.</summary>
+    /// <summary>The lock of a slot for Redis commands with several keys, as releases up to 0.4 take it.</summary>
     public static readonly KeySpace RedisSlotLock = Row([0xFF, 0xFF, 0xFD], "redis-move:", KeyKind.Lock, LikeLock);
+
+    /// <summary>
+    /// The same lock with a hash tag that places it in its slot, where a commit can check it. A full node admits it, because the
+    /// transaction that needs it may be the one that frees memory.
+    /// </summary>
+    public static readonly KeySpace RedisSlotGuard = Row([0xFF, 0xFF, 0xFD], "redis-slot:", KeyKind.Lock, LikeLock | AdmittedWhenFull);
 
     /// <summary>
     /// The token bucket of a rate limit. UTF-8 never contains the first byte. The other bytes are there for Redis clients, whose binary

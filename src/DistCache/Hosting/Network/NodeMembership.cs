@@ -87,6 +87,7 @@ internal static class NodeMembership
         | PeerFeatures.Commits
         | PeerFeatures.OwnerLeases
         | PeerFeatures.TicketUses
+        | PeerFeatures.GuardedCommits
         | (options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
         | (options.Cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)
         | Quorum.FeaturesOf(options.Replication.WriteAck)

@@ -76,7 +76,7 @@ internal readonly record struct CommitSize(int Keys, long Bytes, long SentBytes)
 
 /// <summary>
 /// A commit: changes several keys of one slot if all their conditions hold, and otherwise none. Its <see cref="ChangeRequest.Key"/> is that
-/// of the longest write.
+/// of the longest write, or the first key if it only checks.
 /// </summary>
 /// <param name="Parts">The keys; see <see cref="AreValid"/>.</param>
 /// <param name="ReservesRetry">If a condition fails, other changes of the keys wait a moment for the sender's next attempt.</param>
@@ -88,15 +88,17 @@ internal sealed record CommitRequest(IReadOnlyList<CommitPart> Parts, bool Reser
 
     public bool HasPatches => Parts.Any(static part => part.Value.Patch is not null);
 
+    /// <summary>Without a write, the leader needs <see cref="PeerFeatures.GuardedCommits"/>.</summary>
+    public bool HasWrites => Parts.Any(static part => part.IsWrite);
+
     public override PeerChannel Channel => Size.Channel;
 
     /// <summary>The values travel twice: to the leader, and from there to the other owners.</summary>
     public override TimeSpan ExtraTime => 2 * Size.ExtraTime;
 
-    /// <summary>Whether the keys are distinct, share a slot and include a write.</summary>
+    /// <summary>Whether the keys are distinct and share a slot.</summary>
     public static bool AreValid(IReadOnlyList<CommitPart> parts) =>
-        parts.Any(static part => part.IsWrite)
-        && parts.DistinctBy(static part => Slot.Of(part.Key.Span)).Count() == 1
+        parts.DistinctBy(static part => Slot.Of(part.Key.Span)).Count() == 1
         && parts.DistinctBy(static part => Convert.ToBase64String(part.Key.Span)).Count() == parts.Count;
 
     public CommitRequest WithoutPatches() =>

@@ -88,7 +88,10 @@ internal sealed class ChangeCoordinator(
     /// <summary>Does for each key what <see cref="RunAsync"/> does for one. A sent commit is awaited despite cancellation.</summary>
     private async Task<ChangeReply> CommitAsync(CommitRequest commit, CancellationToken cancellationToken)
     {
-        if (FindOutdatedMember(PeerFeatures.Commits) is not null)
+        var isUnderstood = commit.HasWrites
+            ? FindOutdatedMember(PeerFeatures.Commits) is null
+            : peerClient.AllUnderstand(PeerFeatures.GuardedCommits, routingManager.Current);
+        if (!isUnderstood)
         {
             return new ChangeReply(ChangeOutcome.NotUpgraded, 0);
         }

@@ -34,6 +34,9 @@ internal sealed class PresentEntry(
 
     public Slot Slot { get; } = Slot.Of(key.Span);
 
+    /// <summary>Reading the entry renews its sliding expiration.</summary>
+    public bool IsUse { get; init; } = true;
+
     /// <summary>The entry with the highest known version, apart from the attempts of this round.</summary>
     public ChangeState Held { get; private set; } = new(default, Exists: false, Expiration.None, default);
 
@@ -141,7 +144,7 @@ internal sealed class PresentEntry(
     public ChangeState ReadLocal()
     {
         Span<byte> text = stackalloc byte[ChangeState.LongestNumber];
-        var outcome = context.Store.Read(Key.Span, text, renew: true, out var info, out var length);
+        var outcome = context.Store.Read(Key.Span, text, renew: IsUse, out var info, out var length);
         return outcome switch
         {
             LookupOutcome.Hit => new ChangeState(info.Version, Exists: true, info.Expiration, text[..length].ToArray()),

@@ -8,10 +8,11 @@ namespace DistCache.Replication;
 /// <summary>
 /// Decides a commit at its leader, which has the turns of all keys. Unlike a <see cref="ChangeRound"/>, a commit is never taken back or
 /// computed again, because a crash could interrupt that. So the leader asks the replicas for their versions before it stores anything.
+/// A commit that only checks is a read of several keys at one moment, and asks no more than a read does.
 /// </summary>
 internal sealed class CommitRound(
     NodeContext context,
-    Func<ReadOnlyMemory<byte>, PresentEntry> presentOf,
+    Func<CommitPart, PresentEntry> presentOf,
     NextEntryWriter entryWriter,
     CommitWriter writer,
     StalledOwners stalled,
@@ -43,14 +44,16 @@ internal sealed class CommitRound(
             return refusal with { Outcome = ChangeOutcome.TooLarge };
         }
 
-        if (await entryWriter.HasTooFewMembersAsync(routing).ConfigureAwait(false))
+        if (request.HasWrites && await entryWriter.HasTooFewMembersAsync(routing).ConfigureAwait(false))
         {
             return refusal with { Outcome = ChangeOutcome.TooFewMembers };
         }
 
-        Key[] keys = [.. request.Parts.Select(part => new Key(part, presentOf(part.Key)))];
+        Key[] keys = [.. request.Parts.Select(part => new Key(part, presentOf(part)))];
         var replicas = routing.SlotMap.Owners(slot).ToArray().Select(owner => routing[owner]).Where(owner => !routing.IsSelf(owner));
-        var haveRoom = await Task.WhenAll(replicas.Select(replica => CompareAsync(replica, keys, routing))).ConfigureAwait(false);
+        var haveRoom = request.HasWrites
+            ? await Task.WhenAll(replicas.Select(replica => CompareAsync(replica, keys, routing))).ConfigureAwait(false)
+            : [];
         if (haveRoom.Contains(false))
         {
             // Repair would bring that replica the removals without the values, and a crash of this node would then lose both.
@@ -65,7 +68,11 @@ internal sealed class CommitRound(
             }
         }
 
-        foreach (var (_, present) in keys.Where(static key => key.Part.ToChange().NeedsPresentEntry))
+        // A lock that only silent members or saved files may have keeps no commit out.
+        var depended = keys.Where(key =>
+            request.HasWrites && key.Part.ToChange().NeedsPresentEntry && !KeySpaces.Lock.Contains(key.Part.Key.Span)
+        );
+        foreach (var (_, present) in depended)
         {
             if (present.Doubt is { } doubt && present.Held.Version.Clock <= doubt.Since)
             {
@@ -175,8 +182,9 @@ internal sealed class CommitRound(
             }
         }
 
-        return writes[^1].Spare.Clock > deadline || !context.Routing.IsCurrent(routing)
-            ? refusal
+        return !context.Routing.IsCurrent(routing) ? refusal
+            : writes.Count == 0 ? refusal with { Outcome = ChangeOutcome.Changed }
+            : writes[^1].Spare.Clock > deadline ? refusal
             : await writer.StoreAsync(writes, routing).ConfigureAwait(false);
 
         EntryVersion NewVersion() => new(context.Clock.Next(), routing.ChangeOrigin);

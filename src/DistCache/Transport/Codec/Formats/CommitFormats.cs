@@ -70,7 +70,7 @@ internal static class CommitFormats
         reader.ReadList(static (ref reader) => reader.ReadArray(ReadPart), CommitSize.MaximumKeys) is var parts
         && CommitRequest.AreValid(parts)
             ? parts
-            : throw ProtocolViolationException.Malformed("A commit needs distinct keys of one slot, and at least one write.");
+            : throw ProtocolViolationException.Malformed("A commit needs distinct keys of one slot.");
 
     private static void WritePart(ref BodyWriter writer, CommitPart part)
     {

@@ -1,15 +1,19 @@
 using System.Diagnostics;
-using DistCache.Caches;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Redis.Protocol;
 
 namespace DistCache.Redis;
 
 /// <summary>
-/// The locks of one command or transaction that writes with several keys. Such writers take turns by a cluster-wide lock for each slot. A
-/// writer waits for a slot only while it holds no higher slot, so two writers cannot wait for each other.
+/// The locks of one command or transaction with several keys. Such commands take turns by a cluster-wide lock for each slot. A command
+/// waits for a lock only while it holds no lock with a higher number, so two commands cannot wait for each other.
 /// </summary>
-internal sealed class SlotLocks(NodeEntrance node)
+/// <remarks>
+/// A lock has the number of its slot. While an earlier release is a member, that release's lock of each slot is taken too, under the number
+/// of the slot minus <see cref="Slot.Count"/>.
+/// </remarks>
+internal sealed class SlotLocks(NodeStore store)
 {
     /// <summary>Fewer slots are locked one by one, because an attempt without a wait is wasted on a busy slot.</summary>
     private const int FewestAtOnce = 8;
@@ -21,11 +25,11 @@ internal sealed class SlotLocks(NodeEntrance node)
 
     private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(30);
 
-    /// <summary>Release 0.2 takes the same locks to move the items of lists.</summary>
-    private readonly IDistCache _locks = node.NoticesWithPrefix(KeySpaces.RedisSlotLock.Text);
     private readonly Dictionary<int, CacheLock> _held = [];
 
-    /// <summary>Runs a command under the locks of its keys, and then releases all locks.</summary>
+    public static int SlotOf(ReadOnlyMemory<byte> key) => Slot.Of(key.Span).Number;
+
+    /// <summary>Runs a command under the locks of its keys. The reply does not wait for their release.</summary>
     public async ValueTask<Reply> RunAsync(IEnumerable<ReadOnlyMemory<byte>> keys, Func<ValueTask<Reply>> command)
     {
         try
@@ -34,7 +38,7 @@ internal sealed class SlotLocks(NodeEntrance node)
         }
         finally
         {
-            await ReleaseAboveAsync(-1).ConfigureAwait(false);
+            ReleaseAboveAsync(int.MinValue).Forget();
         }
     }
 
@@ -45,7 +49,9 @@ internal sealed class SlotLocks(NodeEntrance node)
     public async ValueTask<Reply> RunWithinAsync(IEnumerable<ReadOnlyMemory<byte>> keys, Func<ValueTask<Reply>> step)
     {
         var startedAt = Stopwatch.GetTimestamp();
-        var missing = new SortedSet<int>(keys.Select(static key => (int)Slot.Of(key.Span).Number).Where(slot => !_held.ContainsKey(slot)));
+        var slots = keys.Select(SlotOf).ToList();
+        var ofEarlierReleases = store.HasGuards ? [] : slots.Select(static slot => slot - Slot.Count);
+        var missing = new SortedSet<int>(slots.Concat(ofEarlierReleases).Where(slot => !_held.ContainsKey(slot)));
         while (missing.Count > 0)
         {
             if (missing.Count >= FewestAtOnce || _held.Keys.Any(slot => slot > missing.Min))
@@ -99,7 +105,10 @@ internal sealed class SlotLocks(NodeEntrance node)
         CacheLock? turn;
         try
         {
-            turn = await _locks.TryLockAsync($"{slot}", Lease, wait).ConfigureAwait(false);
+            var (space, name) =
+                slot < 0 ? (KeySpaces.RedisSlotLock, $"{slot + Slot.Count}") : (KeySpaces.RedisSlotGuard, SlotGuards.NameOf(slot));
+            await store.WaitForNewOwnersAsync(new Slot((slot + Slot.Count) % Slot.Count)).ConfigureAwait(false);
+            turn = await store.Node.NoticesWithPrefix(space.Text).TryLockAsync(name, Lease, wait).ConfigureAwait(false);
         }
         catch (DistCacheUnavailableException exception)
         {

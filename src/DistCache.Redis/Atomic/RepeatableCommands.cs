@@ -1,7 +1,7 @@
 using DistCache.Entries;
 using DistCache.Redis.Protocol;
 
-namespace DistCache.Redis.Scripts;
+namespace DistCache.Redis;
 
 /// <summary>
 /// What the commands of a script have done with one key. Once another key is stored, the script cannot run again. But if its commands give
@@ -44,7 +44,7 @@ internal sealed class RepeatableCommands
             if (next is { } update)
             {
                 var lifetime = update.Lifetime ?? (entry.Exists ? result?.Lifetime : RemainingTime.Unlimited);
-                entry = StagingStore.Change(entry, update.Value, lifetime, version: 1);
+                entry = entry.After(update.Value, lifetime, version: 1);
                 result = new RedisUpdate(entry.Value, lifetime);
             }
         }

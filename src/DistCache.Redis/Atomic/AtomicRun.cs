@@ -1,0 +1,174 @@
+using System.Diagnostics;
+using DistCache.Redis.Protocol;
+using DistCache.Redis.Values;
+
+namespace DistCache.Redis;
+
+/// <summary>One attempt of an <see cref="AtomicRun"/>, which has stored nothing yet.</summary>
+/// <param name="Store">What the attempt has read and written.</param>
+/// <param name="FinishAsync">Follows the commit: sends the attempt's messages, and returns its reply.</param>
+internal sealed record StagedAttempt(StagingStore Store, Func<ValueTask<Reply>> FinishAsync)
+{
+    public StagedAttempt(StagingStore store, Reply reply)
+        : this(store, () => new(reply)) { }
+}
+
+/// <summary>
+/// Runs a script, a transaction, a move or a blocking pop as one step. Its commands run against a <see cref="StagingStore"/>, which is
+/// committed if no key that they have read has changed. Such runs exclude each other in two ways:
+/// <list type="bullet">
+/// <item>A run that only reads, or whose keys share a slot, first commits without a lock. The leader of the slot takes the turns of the
+/// keys and of the slot's lock, and refuses the commit while anybody holds that lock.</item>
+/// <item>A run that has lost this way, or that writes and uses several slots, holds the <see cref="SlotLocks"/> of all its keys.</item>
+/// </list>
+/// </summary>
+/// <param name="target">Where the writes are stored.</param>
+/// <param name="declared">The keys that are known in advance. An attempt may use others.</param>
+/// <param name="stage">Makes an attempt. It must have no effect outside of its store.</param>
+internal sealed class AtomicRun(RedisStore target, IEnumerable<ReadOnlyMemory<byte>> declared, Func<ValueTask<StagedAttempt>> stage)
+{
+    private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(30);
+
+    private readonly long _startedAt = Stopwatch.GetTimestamp();
+    private readonly HashSet<ReadOnlyMemory<byte>> _declared = new(declared, BytesComparer.Instance);
+    private readonly long _usedBytes = target.Memory.UsedBytes;
+    private StagedAttempt? _attempt;
+    private bool _hasLost;
+    private Progress _progress;
+
+    private enum Progress
+    {
+        NeedsLocks,
+        Committed,
+        Declined,
+    }
+
+    /// <summary>Skips the attempt without locks.</summary>
+    public bool LocksFirst { get; init; }
+
+    /// <summary>The run is known to write nothing. If its first attempt loses, it is declined, because it has nothing to stage.</summary>
+    public bool IsReadOnly { get; init; }
+
+    /// <summary>Writes that cannot be stored together are stored one after another. Otherwise such a run is declined.</summary>
+    public bool MayWriteKeyByKey { get; init; }
+
+    /// <summary>The declared keys, and those of the latest attempt.</summary>
+    public HashSet<ReadOnlyMemory<byte>> Keys { get; private set; } = [];
+
+    private static RedisException Contended => new("ERR nothing was changed: too many clients use these keys at once");
+
+    /// <summary>Returns null if the run is declined. Nothing is stored then, and the caller runs its commands under the locks.</summary>
+    public async ValueTask<Reply?> TryRunAsync()
+    {
+        Keys = _declared;
+        if (LocksFirst || target is not NodeStore { HeldLocks: null } node)
+        {
+            return await RunLockedAsync().ConfigureAwait(false);
+        }
+
+        if (IsReadOnly)
+        {
+            return await TryWithoutLocksAsync().ConfigureAwait(false);
+        }
+
+        var turn = node.Shared.TurnOf(_declared);
+        if (!await turn.TryEnterAsync(LongestWait).ConfigureAwait(false))
+        {
+            throw Contended;
+        }
+
+        try
+        {
+            if (turn.ShouldTryWithoutLocks())
+            {
+                if (await TryWithoutLocksAsync().ConfigureAwait(false) is { } reply)
+                {
+                    return reply;
+                }
+
+                turn.NoteLoss();
+            }
+
+            return await RunLockedAsync().ConfigureAwait(false);
+        }
+        finally
+        {
+            turn.Leave();
+        }
+    }
+
+    private async ValueTask<Reply?> TryWithoutLocksAsync()
+    {
+        var attempt = await StageAsync().ConfigureAwait(false);
+        var outcome = await new StagedCommit(attempt.Store, target).CommitGuardedAsync().ConfigureAwait(false);
+        if (outcome == CommitOutcome.Stored)
+        {
+            return await attempt.FinishAsync().ConfigureAwait(false);
+        }
+
+        Keys = KeysOf(attempt);
+        _attempt = outcome == CommitOutcome.Conflict ? null : attempt;
+        return null;
+    }
+
+    private async ValueTask<Reply?> RunLockedAsync()
+    {
+        var reply = Reply.Null;
+        while (_progress == Progress.NeedsLocks)
+        {
+            reply = await target.RunExclusivelyAsync(Keys, AttemptUnderLocksAsync).ConfigureAwait(false);
+        }
+
+        return _progress == Progress.Committed ? reply : null;
+    }
+
+    /// <summary>
+    /// Makes attempts until one has committed or needs other locks. In the second case the attempt is kept for the next call, because
+    /// another attempt might use yet other keys.
+    /// </summary>
+    private async ValueTask<Reply> AttemptUnderLocksAsync()
+    {
+        for (; Stopwatch.GetElapsedTime(_startedAt) < LongestWait; _hasLost = true)
+        {
+            var attempt = _attempt ??= await StageAsync().ConfigureAwait(false);
+            if (!attempt.Store.Keys.Select(SlotLocks.SlotOf).All(Keys.Select(SlotLocks.SlotOf).ToHashSet().Contains))
+            {
+                Keys = KeysOf(attempt);
+                return Reply.Null;
+            }
+
+            _attempt = null;
+            switch (await CommitAsync(attempt.Store).ConfigureAwait(false))
+            {
+                case CommitOutcome.Stored:
+                    _progress = Progress.Committed;
+                    return await attempt.FinishAsync().ConfigureAwait(false);
+                case CommitOutcome.Unsupported:
+                    _progress = Progress.Declined;
+                    return Reply.Null;
+            }
+        }
+
+        throw Contended;
+    }
+
+    /// <summary>What earlier attempts have read is garbage.</summary>
+    private ValueTask<StagedAttempt> StageAsync()
+    {
+        target.Memory.Rewind(_usedBytes);
+        return stage();
+    }
+
+    private async ValueTask<CommitOutcome> CommitAsync(StagingStore staged)
+    {
+        using var beforePops = staged.Keys.Count > 1 ? (target as NodeStore)?.Shared.Pops.EnterCommit(staged.Keys) : null;
+        var commit = new StagedCommit(staged, target);
+        var outcome = await commit.CommitTogetherAsync(isRetry: _hasLost).ConfigureAwait(false);
+        return outcome == CommitOutcome.Unsupported && (MayWriteKeyByKey || !staged.HasWrites)
+            ? await commit.CommitKeyByKeyAsync().ConfigureAwait(false)
+            : outcome;
+    }
+
+    private HashSet<ReadOnlyMemory<byte>> KeysOf(StagedAttempt attempt) =>
+        new(_declared.Concat(attempt.Store.Keys), BytesComparer.Instance);
+}
