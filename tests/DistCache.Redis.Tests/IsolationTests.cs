@@ -85,6 +85,40 @@ internal sealed class IsolationTests
         Assert.That(NumbersIn(await reader.AskAsync("MGET", from, to)), Is.EqualTo([-3 * Rounds, 6 * Rounds]));
     }
 
+    /// <summary>The transactions remove the source only for a moment, and never leave an item of their own in it.</summary>
+    [TestCase("RPOPLPUSH {s}list {s}list", "\"kept\"")]
+    [TestCase("RENAMENX {s}list {s}taken", ":0")]
+    [TestCase("RPOPLPUSH {s}list {s}taken", "-WRONGTYPE")]
+    [TestCase("RPOPLPUSH {s}list taken", "-WRONGTYPE")]
+    public async Task Move_BesideTransactionsThatRefillItsSource_NeverSeesTheirMiddle(string move, string reply)
+    {
+        using var setup = await _nodes.ConnectAsync();
+        await setup.ExecAsync("DEL {s}list", "RPUSH {s}list kept", "MSET {s}taken x taken x");
+        string[] refill = ["LSET {s}list 0 half", "INCR far", "DEL {s}list", "INCR far", "INCR far", "RPUSH {s}list kept"];
+
+        await Task.WhenAll(
+            OnEachNodeAsync(Rounds / 2, client => client.ExecAsync(refill)),
+            OnEachNodeAsync(Rounds / 2, async client => Assert.That(await client.AskAsync(move.Split(' ')), Does.StartWith(reply)))
+        );
+    }
+
+    [Test]
+    public async Task Transaction_ThatReadsAKeyOfBusyPlainWriters_Completes([Values("{tag}", "")] string tag)
+    {
+        string[] commands = [$"GET {tag}busy", .. Enumerable.Range(0, 100).Select(i => $"INCR {tag}quiet{i % 50}")];
+        var transactions = OnEachNodeAsync(2, async client => Assert.That(await client.ExecAsync(commands), Does.StartWith("*[")));
+
+        await OnEachNodeAsync(1, async client =>
+        {
+            for (var write = 0; write < 1_000_000 && !transactions.IsCompleted; write++)
+            {
+                await client.AskAsync("INCR", $"{tag}busy");
+            }
+        });
+
+        await transactions;
+    }
+
     /// <summary>The workers are so busy that most of their pops find an item on arrival.</summary>
     [Test]
     public async Task BlockingPop_OfAnItemThatATransactionHasPushed_FindsItsLaterWrites([Values("{tag}", "")] string tag)

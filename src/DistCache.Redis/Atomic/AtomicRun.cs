@@ -27,13 +27,22 @@ internal sealed record StagedAttempt(StagingStore Store, Func<ValueTask<Reply>> 
 /// <param name="stage">Makes an attempt. It must have no effect outside of its store.</param>
 internal sealed class AtomicRun(RedisStore target, IEnumerable<ReadOnlyMemory<byte>> declared, Func<ValueTask<StagedAttempt>> stage)
 {
+    /// <summary>A run with one key is cheap to repeat, and a lock would make the other nodes' runs of a busy key wait for it.</summary>
+    private const int AttemptsOfOneKey = 6;
+
+    /// <summary>Only later attempts reserve their retry, as in <see cref="RedisStore.UpdateAsync"/>.</summary>
+    private const int AttemptsWithoutTurn = 3;
+
+    /// <summary>A run that can be declined is declined if plain commands have overtaken it this often, in spite of its reservations.</summary>
+    private const int LossesBeforeDeclining = 16;
+
     private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(30);
 
     private readonly long _startedAt = Stopwatch.GetTimestamp();
     private readonly HashSet<ReadOnlyMemory<byte>> _declared = new(declared, BytesComparer.Instance);
     private readonly long _usedBytes = target.Memory.UsedBytes;
     private StagedAttempt? _attempt;
-    private bool _hasLost;
+    private int _losses;
     private Progress _progress;
 
     private enum Progress
@@ -46,16 +55,23 @@ internal sealed class AtomicRun(RedisStore target, IEnumerable<ReadOnlyMemory<by
     /// <summary>Skips the attempt without locks.</summary>
     public bool LocksFirst { get; init; }
 
-    /// <summary>The run is known to write nothing. If its first attempt loses, it is declined, because it has nothing to stage.</summary>
+    /// <summary>The run is known to write nothing. It is declined if it needs locks, because it then has nothing to stage.</summary>
     public bool IsReadOnly { get; init; }
 
-    /// <summary>Writes that cannot be stored together are stored one after another. Otherwise such a run is declined.</summary>
+    /// <summary>
+    /// Writes that cannot be stored together are stored one after another. Otherwise such a run is declined, and so is one that needs the
+    /// locks of several slots.
+    /// </summary>
     public bool MayWriteKeyByKey { get; init; }
 
     /// <summary>The declared keys, and those of the latest attempt.</summary>
     public HashSet<ReadOnlyMemory<byte>> Keys { get; private set; } = [];
 
     private static RedisException Contended => new("ERR nothing was changed: too many clients use these keys at once");
+
+    /// <summary>A run that writes one key, and that no transaction may interrupt even while an earlier release is a member.</summary>
+    public static AtomicRun OfPop(RedisStore target, ReadOnlyMemory<byte>[] keys, Func<ValueTask<StagedAttempt>> stage) =>
+        new(target, keys, stage) { LocksFirst = target.Root is { HasGuards: false }, MayWriteKeyByKey = true };
 
     /// <summary>Returns null if the run is declined. Nothing is stored then, and the caller runs its commands under the locks.</summary>
     public async ValueTask<Reply?> TryRunAsync()
@@ -86,7 +102,10 @@ internal sealed class AtomicRun(RedisStore target, IEnumerable<ReadOnlyMemory<by
                     return reply;
                 }
 
-                turn.NoteLoss();
+                if (Keys.Count > 1)
+                {
+                    turn.NoteLoss();
+                }
             }
 
             return await RunLockedAsync().ConfigureAwait(false);
@@ -99,22 +118,30 @@ internal sealed class AtomicRun(RedisStore target, IEnumerable<ReadOnlyMemory<by
 
     private async ValueTask<Reply?> TryWithoutLocksAsync()
     {
-        var attempt = await StageAsync().ConfigureAwait(false);
-        var outcome = await new StagedCommit(attempt.Store, target).CommitGuardedAsync().ConfigureAwait(false);
-        if (outcome == CommitOutcome.Stored)
+        for (var number = 1; ; number++)
         {
-            return await attempt.FinishAsync().ConfigureAwait(false);
-        }
+            var attempt = _attempt ?? await StageAsync().ConfigureAwait(false);
+            var commit = new StagedCommit(attempt.Store, target);
+            var outcome = await commit.CommitGuardedAsync(reservesRetry: number > AttemptsWithoutTurn).ConfigureAwait(false);
+            if (outcome == CommitOutcome.Stored)
+            {
+                return await attempt.FinishAsync().ConfigureAwait(false);
+            }
 
-        Keys = KeysOf(attempt);
-        _attempt = outcome == CommitOutcome.Conflict ? null : attempt;
-        return null;
+            // The holder of the lock has probably written one of several keys, but rarely the only one.
+            Keys = KeysOf(attempt);
+            _attempt = outcome == CommitOutcome.Unsupported || (outcome == CommitOutcome.Locked && Keys.Count == 1) ? attempt : null;
+            if (outcome == CommitOutcome.Unsupported || Keys.Count > 1 || number == AttemptsOfOneKey)
+            {
+                return null;
+            }
+        }
     }
 
     private async ValueTask<Reply?> RunLockedAsync()
     {
         var reply = Reply.Null;
-        while (_progress == Progress.NeedsLocks)
+        while (_progress == Progress.NeedsLocks && (MayWriteKeyByKey || SlotLocks.HaveOneSlot(Keys)))
         {
             reply = await target.RunExclusivelyAsync(Keys, AttemptUnderLocksAsync).ConfigureAwait(false);
         }
@@ -128,10 +155,16 @@ internal sealed class AtomicRun(RedisStore target, IEnumerable<ReadOnlyMemory<by
     /// </summary>
     private async ValueTask<Reply> AttemptUnderLocksAsync()
     {
-        for (; Stopwatch.GetElapsedTime(_startedAt) < LongestWait; _hasLost = true)
+        for (; Stopwatch.GetElapsedTime(_startedAt) < LongestWait; _losses++)
         {
+            if (_losses == LossesBeforeDeclining && !MayWriteKeyByKey)
+            {
+                _progress = Progress.Declined;
+                return Reply.Null;
+            }
+
             var attempt = _attempt ??= await StageAsync().ConfigureAwait(false);
-            if (!attempt.Store.Keys.Select(SlotLocks.SlotOf).All(Keys.Select(SlotLocks.SlotOf).ToHashSet().Contains))
+            if (!Keys.Select(SlotLocks.SlotOf).ToHashSet().IsSupersetOf(attempt.Store.Keys.Select(SlotLocks.SlotOf)))
             {
                 Keys = KeysOf(attempt);
                 return Reply.Null;
@@ -163,7 +196,7 @@ internal sealed class AtomicRun(RedisStore target, IEnumerable<ReadOnlyMemory<by
     {
         using var beforePops = staged.Keys.Count > 1 ? (target as NodeStore)?.Shared.Pops.EnterCommit(staged.Keys) : null;
         var commit = new StagedCommit(staged, target);
-        var outcome = await commit.CommitTogetherAsync(isRetry: _hasLost).ConfigureAwait(false);
+        var outcome = await commit.CommitTogetherAsync(isRetry: _losses > 0).ConfigureAwait(false);
         return outcome == CommitOutcome.Unsupported && (MayWriteKeyByKey || !staged.HasWrites)
             ? await commit.CommitKeyByKeyAsync().ConfigureAwait(false)
             : outcome;

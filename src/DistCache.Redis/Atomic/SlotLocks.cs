@@ -29,6 +29,8 @@ internal sealed class SlotLocks(NodeStore store)
 
     public static int SlotOf(ReadOnlyMemory<byte> key) => Slot.Of(key.Span).Number;
 
+    public static bool HaveOneSlot(IEnumerable<ReadOnlyMemory<byte>> keys) => !keys.DistinctBy(SlotOf).Skip(1).Any();
+
     /// <summary>Runs a command under the locks of its keys. The reply does not wait for their release.</summary>
     public async ValueTask<Reply> RunAsync(IEnumerable<ReadOnlyMemory<byte>> keys, Func<ValueTask<Reply>> command)
     {

@@ -19,7 +19,7 @@ internal sealed class StagedCommit(StagingStore store, RedisStore target)
     /// Commits without locks, provided that nobody holds one. An attempt without writes is checked in each of its slots. That suffices: a
     /// run that the attempt has seen in part holds the locks of all its slots until it has written the rest.
     /// </summary>
-    public async ValueTask<CommitOutcome> CommitGuardedAsync()
+    public async ValueTask<CommitOutcome> CommitGuardedAsync(bool reservesRetry)
     {
         if (target.Root is not { HasGuards: true })
         {
@@ -33,9 +33,10 @@ internal sealed class StagedCommit(StagingStore store, RedisStore target)
             return store.IsOutdated ? CommitOutcome.Conflict : CommitOutcome.Unsupported;
         }
 
+        var mode = CommitMode.Guarded | (reservesRetry && store.HasWrites ? CommitMode.ReservesRetry : CommitMode.Plain);
         foreach (var batch in slots.Chunk(ValidationsAtOnce))
         {
-            var commits = batch.Select(keys => target.CommitAsync(ChangesOf(keys), CommitMode.Guarded).AsTask());
+            var commits = batch.Select(keys => target.CommitAsync(ChangesOf(keys), mode).AsTask());
             var worst = (await Task.WhenAll(commits).ConfigureAwait(false)).Max();
             if (worst != CommitOutcome.Stored)
             {
@@ -154,7 +155,11 @@ internal sealed class StagedCommit(StagingStore store, RedisStore target)
             target.Release(staged.Key, staged.Entry.Value);
         }
 
-        foreach (var (key, unused) in store.ReadAhead.Where(ahead => ahead.Value.Value is not null && store.Find(ahead.Key) is null))
+        foreach (
+            var (key, unused) in (store.ReadAhead?.Unused ?? []).Where(ahead =>
+                ahead.Value.Value is not null && store.Find(ahead.Key) is null
+            )
+        )
         {
             target.Release(key, unused.Value);
         }

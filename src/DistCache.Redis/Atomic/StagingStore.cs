@@ -49,8 +49,7 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget? budget = nul
     /// <summary>The calls of <c>PUBLISH</c> that scripts have made, which wait for the commit.</summary>
     public List<CommandCall> Messages { get; } = [];
 
-    /// <summary>Entries that were read ahead, and that no command has used yet.</summary>
-    public Dictionary<ReadOnlyMemory<byte>, RedisEntry> ReadAhead { get; init; } = [];
+    public ReadAhead? ReadAhead { get; init; }
 
     /// <summary>A write depends on every read, so no read counts as a client's hit or miss.</summary>
     public bool ReadsToChange { get; init; }
@@ -103,7 +102,7 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget? budget = nul
     )
     {
         var staged =
-            condition == ChangeCondition.Always && lifetime is not null
+            condition == ChangeCondition.Always && lifetime is not null && Root?.IsWatched(key) != true
                 ? FindOrAddUnread(key)
                 : await LoadAsync(key, withValue: false, isUse: true, ReadPurpose.Change).ConfigureAwait(false);
         var isExpected =
@@ -172,10 +171,14 @@ internal sealed class StagingStore(RedisStore target, ScriptBudget? budget = nul
             return known;
         }
 
+        if (ReadAhead is not null && ReadAhead.TryTake(key, withValue, out var ahead))
+        {
+            return Stage(key, ahead, withValue, isUse || budget is not null);
+        }
+
         if (budget is not null)
         {
-            var isAhead = ReadAhead.Remove(key, out var ahead) && !(withValue && ahead is { Exists: true, Value: null });
-            return Stage(key, isAhead ? ahead : budget.Wait(target.ReadToChangeAsync(key, withValue)), withValue, isUse: true);
+            return Stage(key, budget.Wait(target.ReadToChangeAsync(key, withValue)), withValue, isUse: true);
         }
 
         // A key that is not allowed fails only its own command.

@@ -46,9 +46,7 @@ internal sealed record BlockingPop(
 
         async ValueTask<Reply> RunAsync(CommandCall call)
         {
-            var pop = IsMove
-                ? TryEachAsync(call, keys)
-                : new AtomicRun(call.Store, keys, () => StageAsync(call, keys)) { MayWriteKeyByKey = true }.TryRunAsync();
+            var pop = IsMove ? TryEachAsync(call, keys) : AtomicRun.OfPop(call.Store, keys, () => StageAsync(call, keys)).TryRunAsync();
             return await pop.ConfigureAwait(false) ?? Reply.Null;
         }
     }

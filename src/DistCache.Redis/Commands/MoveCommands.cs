@@ -45,17 +45,37 @@ internal static class MoveCommands
             : steps(new Move(call));
 
     /// <summary>Runs the steps on staged entries, and stores both keys together. Null if they cannot be stored together.</summary>
-    private static ValueTask<Reply?> TryCommitAsync(CommandCall call, Func<Move, ValueTask<Reply>> steps)
-    {
-        return call.Store is NodeStore && !HasOneKey(call) && HasOneSlot(call) && HasCommits(call)
-            ? new AtomicRun(call.Store, [call[1], call[2]], StageAsync).TryRunAsync()
+    private static ValueTask<Reply?> TryCommitAsync(CommandCall call, Func<Move, ValueTask<Reply>> steps) =>
+        call.Store is NodeStore && !HasOneKey(call) && HasOneSlot(call) && HasCommits(call)
+            ? new AtomicRun(call.Store, [call[1], call[2]], () => StageAsync(call, staged => steps(new Move(staged)))).TryRunAsync()
             : default;
 
-        async ValueTask<StagedAttempt> StageAsync()
+    /// <summary>An error such as a missing source is a reply too, which counts only if no transaction was under way.</summary>
+    private static async ValueTask<StagedAttempt> StageAsync(CommandCall call, Func<CommandCall, ValueTask<Reply>> steps)
+    {
+        var staged = new StagingStore(call.Store) { ReadsToChange = true };
+        try
         {
-            var staged = new StagingStore(call.Store) { ReadsToChange = true };
-            return new(staged, await steps(new Move(call.With(staged))).ConfigureAwait(false));
+            return new(staged, await steps(call.With(staged)).ConfigureAwait(false));
         }
+        catch (RedisException exception) when (staged is { Failure: null, HasWrites: false })
+        {
+            return new(staged, Reply.Error(exception.Message));
+        }
+    }
+
+    /// <summary>Workers that poll a missing source take no lock, unless a transaction may have removed it only for a moment.</summary>
+    private static async ValueTask<bool> IsSourceMissingAsync(CommandCall call)
+    {
+        if (call.Store is not NodeStore store || (await store.ReadAsync(call[1], withValue: false).ConfigureAwait(false)).Exists)
+        {
+            return false;
+        }
+
+        KeyChange isMissing = new(call[1], default(EntryVersion), Update: null);
+        return store.HeldLocks is not null
+            || !store.HasGuards
+            || await store.CommitAsync([isMissing], CommitMode.Guarded).ConfigureAwait(false) == CommitOutcome.Stored;
     }
 
     /// <summary>Runs the steps that follow the write of the target. Their failure must not claim that nothing was changed.</summary>
@@ -75,13 +95,18 @@ internal static class MoveCommands
     {
         if (HasOneKey(call))
         {
-            return await call.ChangeAsync<ListValue>(Rotate).ConfigureAwait(false);
+            return call.Store is NodeStore
+                ? (
+                    await AtomicRun.OfPop(call.Store, [call[1]], () => StageAsync(call, RotateAsync)).TryRunAsync().ConfigureAwait(false)
+                )!.Value
+                : await RotateAsync(call).ConfigureAwait(false);
         }
 
-        // Workers that poll an empty list take no lock.
-        return (await call.InspectAsync<ListValue>(static list => Reply.Of(!list.IsEmpty)).ConfigureAwait(false)).Number == 1
-            ? await InTurnAsync(call, movesElement: true, move => PushThenRemoveAsync(move, fromLeft, toLeft)).ConfigureAwait(false)
-            : Reply.Null;
+        return await IsSourceMissingAsync(call).ConfigureAwait(false)
+            ? Reply.Null
+            : await InTurnAsync(call, movesElement: true, move => PushThenRemoveAsync(move, fromLeft, toLeft)).ConfigureAwait(false);
+
+        ValueTask<Reply> RotateAsync(CommandCall step) => step.ChangeAsync<ListValue>(Rotate);
 
         (bool, Reply) Rotate(ListValue list)
         {
@@ -147,9 +172,9 @@ internal static class MoveCommands
     }
 
     private static async ValueTask<Reply> MoveMemberAsync(CommandCall call) =>
-        (await call.InspectAsync<SetValue>(static set => Reply.Of(!set.IsEmpty)).ConfigureAwait(false)).Number == 1
-            ? await InTurnAsync(call, movesElement: true, AddThenRemoveAsync).ConfigureAwait(false)
-            : Reply.Zero;
+        await IsSourceMissingAsync(call).ConfigureAwait(false)
+            ? Reply.Zero
+            : await InTurnAsync(call, movesElement: true, AddThenRemoveAsync).ConfigureAwait(false);
 
     private static async ValueTask<Reply> AddThenRemoveAsync(Move move)
     {

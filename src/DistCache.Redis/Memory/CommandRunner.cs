@@ -18,6 +18,7 @@ internal sealed class CommandRunner(RedisPort port, ClientSocket socket) : IDisp
 
     private int _waiting;
     private bool _isInTransaction;
+    private bool _isOneStep;
     private bool _hasTurn;
 
     public UnsentReplies Unsent { get; } = new(port.Commands, socket, port.Options.ReplyGrace);
@@ -25,7 +26,8 @@ internal sealed class CommandRunner(RedisPort port, ClientSocket socket) : IDisp
     /// <summary>The connection should send its replies before it starts another command.</summary>
     public bool IsFull => Volatile.Read(ref _waiting) > 0 || Unsent.Bytes > 0;
 
-    private bool LacksTurn => _isInTransaction && !_hasTurn;
+    /// <summary>A transaction that is one step keeps no memory while it waits, so it needs no turn.</summary>
+    private bool LacksTurn => _isInTransaction && !_isOneStep && !_hasTurn;
 
     /// <summary>Runs a command. A large reply counts as unsent afterwards.</summary>
     public ValueTask<Reply> RunAsync(CommandCall call) =>
@@ -35,8 +37,18 @@ internal sealed class CommandRunner(RedisPort port, ClientSocket socket) : IDisp
     /// Runs all commands of a transaction as one step. Returns null if the step declines with <see cref="Reply.Null"/>, or if it needs more
     /// memory than a command may have. Nothing is changed then.
     /// </summary>
-    public async ValueTask<Reply?> TryRunAsOneStepAsync(CommandCall call) =>
-        await RunCountedAsync(call, ifTooLarge: Reply.Null).ConfigureAwait(false) is { Kind: not ReplyKind.Null } reply ? reply : null;
+    public async ValueTask<Reply?> TryRunAsOneStepAsync(CommandCall call)
+    {
+        _isOneStep = true;
+        try
+        {
+            return await RunCountedAsync(call).ConfigureAwait(false) is { Kind: not ReplyKind.Null } reply ? reply : null;
+        }
+        finally
+        {
+            _isOneStep = false;
+        }
+    }
 
     public void Dispose() => Unsent.Dispose();
 
@@ -84,7 +96,7 @@ internal sealed class CommandRunner(RedisPort port, ClientSocket socket) : IDisp
         }
     }
 
-    private async ValueTask<Reply> RunCountedAsync(CommandCall call, Reply? ifTooLarge = null)
+    private async ValueTask<Reply> RunCountedAsync(CommandCall call)
     {
         var (budget, isStep) = (port.Commands, !call.MayBlock);
 
@@ -119,9 +131,9 @@ internal sealed class CommandRunner(RedisPort port, ClientSocket socket) : IDisp
             store.ForgetUnsent();
             var largestBytes = budget.LargestBytes - earlierBytes;
             admittedBytes = Math.Min(largestBytes, memory.NeededBytes * (admittedBytes == 0 ? 1 : Growth));
-            if (memory.NeededBytes > largestBytes && ifTooLarge is { } substitute)
+            if (memory.NeededBytes > largestBytes && _isOneStep)
             {
-                return substitute;
+                return Reply.Null;
             }
 
             if (memory.NeededBytes > largestBytes || !await TryWaitAsync(admittedBytes).ConfigureAwait(false))

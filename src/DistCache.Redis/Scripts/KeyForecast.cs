@@ -1,5 +1,3 @@
-using DistCache.Redis.Values;
-
 namespace DistCache.Redis.Scripts;
 
 /// <summary>
@@ -19,20 +17,11 @@ internal sealed class KeyForecast
     /// <summary>A run has written. Before the first run that is assumed.</summary>
     public bool Writes => _hasWritten || !_hasRun;
 
-    public async ValueTask<Dictionary<ReadOnlyMemory<byte>, RedisEntry>> ReadAheadAsync(RedisStore store, ReadOnlyMemory<byte>[] declared)
+    public ValueTask<ReadAhead> ReadAheadAsync(RedisStore store, ReadOnlyMemory<byte>[] declared)
     {
         var (read, withValue) = (_read, _withValue);
         var expected = declared.Take(Positions).Index().Where(key => Has(read, key.Index));
-        var reads = expected
-            .DistinctBy(static key => key.Item, BytesComparer.Instance)
-            .Select(key => (Key: key.Item, Entry: store.ReadToChangeAsync(key.Item, Has(withValue, key.Index)).AsTask()))
-            .ToList();
-
-        // A read that fails is repeated if the script needs its key.
-        await Task.WhenAll(reads.Select(static Task (one) => one.Entry)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return reads
-            .Where(static one => one.Entry.IsCompletedSuccessfully)
-            .ToDictionary(static one => one.Key, static one => one.Entry.Result, BytesComparer.Instance);
+        return ReadAhead.FetchAsync(store, expected.Select(key => (key.Item, Has(withValue, key.Index), IsUse: true)));
     }
 
     public void Learn(StagingStore store, ReadOnlyMemory<byte>[] declared)

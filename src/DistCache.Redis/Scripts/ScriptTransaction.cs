@@ -26,7 +26,7 @@ internal sealed class ScriptTransaction(Script script, CommandCall call, NodeScr
         try
         {
             // A script that writes with several slots needs their locks in any case, and taking them first spares it a second run.
-            var locksFirst = script.Forecast.Writes && _declared.DistinctBy(SlotLocks.SlotOf).Skip(1).Any();
+            var locksFirst = script.Forecast.Writes && !SlotLocks.HaveOneSlot(_declared);
             var run = new AtomicRun(call.Store, _declared, StageAsync) { LocksFirst = locksFirst, MayWriteKeyByKey = true };
             return (await run.TryRunAsync().ConfigureAwait(false))!.Value;
         }
@@ -46,14 +46,15 @@ internal sealed class ScriptTransaction(Script script, CommandCall call, NodeScr
     {
         // The script's own budget counts the values when it uses them.
         var usedBytes = call.Store.Memory.UsedBytes;
-        var readAhead = call.Store is NodeStore { HasOtherCopies: true }
-            ? await script.Forecast.ReadAheadAsync(call.Store, _declared).ConfigureAwait(false)
-            : [];
+        var readAhead =
+            call.Store is NodeStore { HasOtherCopies: true } && _declared.Length > 1
+                ? await script.Forecast.ReadAheadAsync(call.Store, _declared).ConfigureAwait(false)
+                : null;
         call.Store.Memory.Rewind(usedBytes);
         return await scripts.RunAsync(longestRun, budget => Run(budget, readAhead)).ConfigureAwait(false);
     }
 
-    private StagedAttempt Run(ScriptBudget budget, Dictionary<ReadOnlyMemory<byte>, RedisEntry> readAhead)
+    private StagedAttempt Run(ScriptBudget budget, ReadAhead? readAhead)
     {
         budget.Memory = call.Store.Memory;
         var store = _store = new StagingStore(call.Store, budget) { ReadAhead = readAhead };

@@ -33,21 +33,25 @@ internal readonly record struct KeyChange(ReadOnlyMemory<byte> Key, EntryVersion
 }
 
 /// <summary>What a commit asks of its leader besides its keys.</summary>
+[Flags]
 internal enum CommitMode
 {
-    Plain,
+    Plain = 0,
 
     /// <summary>After a conflict, other clients' commands on these keys wait a moment for the next attempt.</summary>
-    ReservesRetry,
+    ReservesRetry = 1,
 
-    /// <summary>The caller has no lock, so the commit is a conflict while anybody holds the lock of the slot.</summary>
-    Guarded,
+    /// <summary>The caller has no lock, so the commit requires that nobody holds the lock of the slot.</summary>
+    Guarded = 2,
 }
 
 /// <summary>How a commit has ended, from the best outcome to the worst.</summary>
 internal enum CommitOutcome
 {
     Stored,
+
+    /// <summary>Somebody holds the lock of the slot, and nothing was stored.</summary>
+    Locked,
 
     /// <summary>A key has changed, and nothing was stored.</summary>
     Conflict,

@@ -6,6 +6,7 @@ using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
+using DistCache.Redis.Commands;
 using DistCache.Redis.Protocol;
 using DistCache.Redis.Values;
 
@@ -67,6 +68,9 @@ internal sealed class NodeStore(
     /// <summary>The locks of the transaction or blocked pop that this store belongs to.</summary>
     public SlotLocks? HeldLocks { get; private init; }
 
+    /// <summary>The watches of the staged transaction that this store belongs to. Its own attempts do not touch them.</summary>
+    private Watches? OwnWatches { get; init; }
+
     public int MaximumValueBytes => node.Options.Memory.MaximumValueBytes;
 
     /// <summary>
@@ -96,7 +100,7 @@ internal sealed class NodeStore(
     public void ForgetUnsent() => AddUnsent(-_ownUnsentBytes);
 
     /// <summary>Returns a store over the same entries, with its own count of unsent bytes.</summary>
-    public NodeStore ForClient() => new(node, Time, watched: null, Shared);
+    public NodeStore ForClient(Watches? own = null) => new(node, Time, watched: null, Shared) { OwnWatches = own };
 
     /// <summary>The same entries, for a command that must know the key and the version of each of its writes.</summary>
     public NodeStore Reporting(Action<ReadOnlyMemory<byte>, EntryVersion> written)
@@ -142,7 +146,7 @@ internal sealed class NodeStore(
 
     /// <inheritdoc/>
     public override ValueTask<RedisEntry> ReadForAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue, ReadPurpose purpose) =>
-        purpose == ReadPurpose.Change ? ReadCertainlyAsync(key, isUse, withValue) : ReadAsync(key, isUse, withValue, purpose);
+        purpose == ReadPurpose.Change ? ReadUnchangedAsync(key, isUse, withValue) : ReadAsync(key, isUse, withValue, purpose);
 
     /// <inheritdoc/>
     public override ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse = true, bool withValue = true) =>
@@ -257,8 +261,8 @@ internal sealed class NodeStore(
     /// <inheritdoc/>
     public override async ValueTask<CommitOutcome> CommitAsync(IReadOnlyList<KeyChange> changes, CommitMode mode)
     {
-        CommitPart[] guard = mode == CommitMode.Guarded ? [SlotGuards.IsFree(SlotLocks.SlotOf(changes[0].Key))] : [];
-        var request = new CommitRequest([.. guard, .. changes.Select(PartOf)], mode == CommitMode.ReservesRetry, 0);
+        CommitPart[] guard = mode.HasFlag(CommitMode.Guarded) ? [SlotGuards.IsFree(SlotLocks.SlotOf(changes[0].Key))] : [];
+        var request = new CommitRequest([.. guard, .. changes.Select(PartOf)], mode.HasFlag(CommitMode.ReservesRetry), 0);
         if (request.Size.Bytes > CommitSize.MaximumBytes || node.Entries.FindMemberWithout(PeerFeatures.Commits) is not null)
         {
             return CommitOutcome.Unsupported;
@@ -288,7 +292,7 @@ internal sealed class NodeStore(
             {
                 ChangeOutcome.Changed => CommitOutcome.Stored,
                 ChangeOutcome.NotUpgraded => CommitOutcome.Unsupported,
-                _ => CommitOutcome.Conflict,
+                _ => reply.Number == CommitRequest.Locked ? CommitOutcome.Locked : CommitOutcome.Conflict,
             };
         }
         finally
@@ -340,12 +344,7 @@ internal sealed class NodeStore(
     public override ValueTask<Reply> RunExclusivelyAsync(IEnumerable<ReadOnlyMemory<byte>> keys, Func<ValueTask<Reply>> command) =>
         HeldLocks?.RunWithinAsync(keys, command) ?? new SlotLocks(this).RunAsync(keys, command);
 
-    /// <inheritdoc/>
-    public override async ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue)
-    {
-        var held = await ReadCertainlyAsync(key, isUse: true, withValue).ConfigureAwait(false);
-        return TryGetWatched(key, out var version) && held.Version != version ? throw new WatchException() : held;
-    }
+    public bool IsWatched(ReadOnlyMemory<byte> key) => TryGetWatched(key, out _);
 
     /// <inheritdoc/>
     protected override SemaphoreSlim? QueueOf(ReadOnlyMemory<byte> key) => _reservation is null ? base.QueueOf(key) : null;
@@ -362,7 +361,7 @@ internal sealed class NodeStore(
     {
         if (!HasOtherCopies)
         {
-            Shared.MissingWatched.NoteRemoval(key);
+            Shared.MissingWatched.NoteRemoval(key, except: OwnWatches);
         }
     }
 
@@ -381,6 +380,13 @@ internal sealed class NodeStore(
             (_, false) => Operation.TrySet,
             (_, true) => Operation.TryRemove,
         };
+
+    /// <exception cref="WatchException">The key is watched, and has changed.</exception>
+    private async ValueTask<RedisEntry> ReadUnchangedAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue)
+    {
+        var held = await ReadCertainlyAsync(key, isUse, withValue).ConfigureAwait(false);
+        return TryGetWatched(key, out var version) && held.Version != version ? throw new WatchException() : held;
+    }
 
     /// <summary>
     /// Reads an entry and confirms a miss with the leader if necessary. While the former owners of a key are silent, only its leader can
@@ -538,6 +544,11 @@ internal sealed class NodeStore(
 
         return reply.Outcome switch
         {
+            ChangeOutcome.Unknown
+            or ChangeOutcome.Refused when onlyChecks && node.Options.Replication.OnReadFailure == OnReadFailure.Miss => reply with
+            {
+                Outcome = ChangeOutcome.Changed,
+            },
             ChangeOutcome.Changed or ChangeOutcome.NotExpected or ChangeOutcome.NoNumber => reply,
             ChangeOutcome.NotUpgraded when request is CommitRequest => reply,
             ChangeOutcome.Overflow => throw RedisException.Overflow,

@@ -10,14 +10,16 @@ namespace DistCache.Redis.Commands;
 /// </summary>
 internal sealed class StagedTransaction(CommandCall exec, Transaction transaction)
 {
+    private StagingStore? _lastAttempt;
+
     /// <summary>The keys that the last attempt has used, or else those that the commands name.</summary>
     public HashSet<ReadOnlyMemory<byte>> Keys { get; private set; } = transaction.FindKeys();
 
-    /// <summary>A script is staged in any case, because only its run shows which keys it writes.</summary>
+    /// <summary>A script is staged in any case, because only its run shows which slots must be locked for it.</summary>
     private bool MayBeStaged =>
         transaction.Commands.Exists(static queued => RunsInAttempt(queued.Command, queued.Arguments))
-        && !transaction.Commands.Exists(static queued => NeedsStoredWrites(queued.Command))
-        && transaction.FindWrittenSlots() is null or { Count: <= 1 };
+        && !transaction.Commands.Exists(static queued => NeedsItsPlace(queued.Command, queued.Arguments))
+        && (transaction.IsReadOnly || SlotLocks.HaveOneSlot(Keys) || transaction.Commands.Exists(static queued => queued.Command.IsScript));
 
     /// <summary>Returns null if the transaction cannot be stored as a whole. Nothing has happened then.</summary>
     public async ValueTask<Reply?> TryRunAsync()
@@ -34,7 +36,7 @@ internal sealed class StagedTransaction(CommandCall exec, Transaction transactio
                 Run = RunAsync,
             },
             exec.From(0).ToArray(),
-            exec.Client.Port.Store.ForClient(),
+            exec.Client.Port.Store.ForClient(transaction.Watches),
             exec.Client
         );
         return await exec.Client.Runner.TryRunAsOneStepAsync(whole).ConfigureAwait(false);
@@ -48,9 +50,11 @@ internal sealed class StagedTransaction(CommandCall exec, Transaction transactio
         }
     }
 
-    /// <summary>The command works on all stored entries, or changes how the later commands answer.</summary>
-    private static bool NeedsStoredWrites(Command command) =>
-        command.IsExclusive || command.Name is "keys" or "scan" or "randomkey" or "dbsize" or "flushdb" or "flushall" or "hello";
+    /// <summary>The command can neither be staged nor wait: it works on all entries or scripts, or changes how later commands answer.</summary>
+    private static bool NeedsItsPlace(Command command, ReadOnlyMemory<byte>[] arguments) =>
+        command.IsExclusive
+        || command.Name is "keys" or "scan" or "randomkey" or "dbsize" or "flushdb" or "flushall" or "hello"
+        || (command.Name == "script" && !RunsInAttempt(command, arguments));
 
     /// <summary>A later command may call the script that <c>SCRIPT LOAD</c> stores, and loading it twice does no harm.</summary>
     private static bool RunsInAttempt(Command command, ReadOnlyMemory<byte>[] arguments) =>
@@ -59,7 +63,11 @@ internal sealed class StagedTransaction(CommandCall exec, Transaction transactio
     private async ValueTask<StagedAttempt> StageAsync(NodeStore target)
     {
         target.UnsentBytes = 0;
-        var store = new StagingStore(target);
+
+        // The leader reserves the keys for a retry only for a moment, so the retry reads them all at once.
+        var expected = _lastAttempt?.Staged.Where(static key => key.IsRead).Select(static key => (key.Key, key.IsValueRead, key.IsUsed));
+        var readAhead = expected is null ? null : await ReadAhead.FetchAsync(target, expected).ConfigureAwait(false);
+        var store = _lastAttempt = new StagingStore(target) { ReadAhead = readAhead };
         if (await transaction.Watches.HaveChangedAsync(store).ConfigureAwait(false))
         {
             return new(new StagingStore(target), Reply.NullArray);
@@ -92,7 +100,7 @@ internal sealed class StagedTransaction(CommandCall exec, Transaction transactio
         // Only the staged values and the reply outlive the command. A reply with a stored string refers to its staged value.
         store.Memory.Rewind(usedBytes);
         store.Memory.Keep(0);
-        store.Memory.Take(Math.Max(store.HeldBytes - heldBytes, reply.SizeBytes));
+        store.Memory.Take(store.HeldBytes - heldBytes + (reply.Items is null ? 0 : reply.SizeBytes));
         var step = new Step(call, reply, Stopwatch.GetElapsedTime(startedAt), [.. store.Messages]);
         store.Messages.Clear();
         return step;

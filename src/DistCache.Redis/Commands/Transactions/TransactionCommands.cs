@@ -3,7 +3,7 @@ using DistCache.Redis.Protocol;
 namespace DistCache.Redis.Commands;
 
 /// <summary>
-/// Transactions. One that only reads, or that writes one slot, is a <see cref="StagedTransaction"/>. Any other runs its commands one after
+/// Transactions. One that only reads, or whose keys share a slot, is a <see cref="StagedTransaction"/>. Any other runs its commands one after
 /// another under the <see cref="SlotLocks"/> of its keys, so that a plain write in between cannot make it fail halfway. Its first write to a
 /// watched key happens only if no other client has written the key.
 /// </summary>
@@ -100,12 +100,12 @@ internal static class TransactionCommands
 
     private static async ValueTask<Reply> RunCommandsAsync(CommandCall call, Transaction transaction, SlotLocks locks)
     {
-        var store = call.Client.Port.Store.Holding(locks, transaction.Watches.Versions);
-        if (await transaction.Watches.HaveChangedAsync(store).ConfigureAwait(false))
+        if (await transaction.Watches.HaveChangedAsync(call.Client.Port.Store).ConfigureAwait(false))
         {
             return Reply.NullArray;
         }
 
+        var store = call.Client.Port.Store.Holding(locks, transaction.Watches.Versions);
         var replies = new List<Reply>(transaction.Commands.Count);
         try
         {

@@ -97,7 +97,7 @@ internal sealed class MissingWatchedKeys
     }
 
     /// <summary>Must precede the removal of an entry, so that no <c>EXEC</c> finds the key missing again without this note.</summary>
-    public void NoteRemoval(ReadOnlyMemory<byte> key)
+    public void NoteRemoval(ReadOnlyMemory<byte> key, Watches? except)
     {
         if (!_hasKeys)
         {
@@ -106,7 +106,7 @@ internal sealed class MissingWatchedKeys
 
         lock (_lock)
         {
-            foreach (var watches in _watchers.GetValueOrDefault(key) ?? [])
+            foreach (var watches in _watchers.GetValueOrDefault(key)?.Where(watches => watches != except) ?? [])
             {
                 watches.Touch();
             }

@@ -137,13 +137,14 @@ internal sealed class DataPath
             pauseDetector,
             RunningWrites
         );
+        var retryTurns = new RetryTurns(time, replication.Timeouts);
         Leader = new ChangeLeader(
             NewRound,
-            new CommitTurns(commitRound, time, replication.Timeouts).RunAsync,
+            new CommitTurns(commitRound, retryTurns, time, replication.Timeouts).RunAsync,
             changeQueues,
             routing,
             RunningWrites,
-            new RetryTurns(time, replication.Timeouts)
+            retryTurns
         );
         Changes = new ChangeCoordinator(
             routing,

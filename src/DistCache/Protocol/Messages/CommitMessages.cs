@@ -34,6 +34,9 @@ internal sealed record CommitPart(
 {
     public bool IsWrite => Action != CommitAction.Check;
 
+    /// <summary>The part requires a lock to be free. If it is not, the reply has the number <see cref="CommitRequest.Locked"/>.</summary>
+    public bool IsGuard => !IsWrite && KeySpaces.Lock.Contains(Key.Span);
+
     public CompareAndSetRequest ToChange() =>
         new(Key, Condition, Expected, Action == CommitAction.Remove, KeepsExpiration, Remaining, Value.Bytes, 0)
         {
@@ -84,6 +87,9 @@ internal readonly record struct CommitSize(int Keys, long Bytes, long SentBytes)
 internal sealed record CommitRequest(IReadOnlyList<CommitPart> Parts, bool ReservesRetry, ulong SlotMapHash)
     : ChangeRequest(Parts.MaxBy(static part => (part.IsWrite, part.Value.Length))!.Key, SlotMapHash)
 {
+    /// <summary>The number in a reply whose failed condition is that of a guard.</summary>
+    public const long Locked = -1;
+
     public CommitSize Size => CommitSize.Of(Parts.Select(static part => (part.Key, part.Value)));
 
     public bool HasPatches => Parts.Any(static part => part.Value.Patch is not null);

@@ -41,7 +41,7 @@ internal interface IChangeQueues
 /// </summary>
 internal sealed class ChangeLeader(
     Func<IReadOnlyList<PendingChange>, ChangeRound> roundOf,
-    Func<ChangeLeader, CommitRequest, Task<ChangeReply>> commit,
+    Func<ChangeLeader, NodeName, CommitRequest, Task<ChangeReply>> commit,
     IChangeQueues queues,
     RoutingManager routingManager,
     RunningWrites runningWrites,
@@ -93,12 +93,15 @@ internal sealed class ChangeLeader(
     public Task<ChangeReply> RunAsync(ChangeRequest request) =>
         LeadAsync(routingManager.Current.View.Self.Name, new PendingChange(request));
 
+    /// <summary>Makes a change after the earlier changes of its key. It joins no other line.</summary>
+    public Task<ChangeReply> RunInOrderAsync(ChangeRequest request) => RunAsync(new PendingChange(request));
+
     /// <summary>Waits for the earlier changes of a key, and makes its later changes wait for <paramref name="end"/>.</summary>
     public Task TakeTurnAsync(ReadOnlyMemory<byte> key, Task end) =>
         RunAsync(new PendingChange(CompareAndSetRequest.IsAbsent(key)) { EndOfTurn = end });
 
     private Task<ChangeReply> LeadAsync(NodeName from, PendingChange change) =>
-        change.Request is CommitRequest several ? LeadCommitAsync(several, change)
+        change.Request is CommitRequest several ? LeadCommitAsync(from, several, change)
         : change.Request is CompareAndSetRequest request && queues.Concerns(request) ? LeadQueuedAsync(from, request, change)
         : change.Request is CompareAndSetRequest set && retryTurns.Concerns(set) ? LeadInTurnAsync(from, set, change)
         : RunAsync(change);
@@ -106,9 +109,9 @@ internal sealed class ChangeLeader(
     private Task<ChangeReply> LeadInTurnAsync(NodeName from, CompareAndSetRequest request, PendingChange change) =>
         retryTurns.LeadAsync(from, request, () => RunAsync(change));
 
-    private async Task<ChangeReply> LeadCommitAsync(CommitRequest request, PendingChange change)
+    private async Task<ChangeReply> LeadCommitAsync(NodeName from, CommitRequest request, PendingChange change)
     {
-        var reply = commit(this, request);
+        var reply = commit(this, from, request);
         await ((Task)reply).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         change.SetFromTask(reply);
         return await change.Task.ConfigureAwait(false);

@@ -69,9 +69,7 @@ internal sealed class CommitRound(
         }
 
         // A lock that only silent members or saved files may have keeps no commit out.
-        var depended = keys.Where(key =>
-            request.HasWrites && key.Part.ToChange().NeedsPresentEntry && !KeySpaces.Lock.Contains(key.Part.Key.Span)
-        );
+        var depended = keys.Where(key => request.HasWrites && key.Part.ToChange().NeedsPresentEntry && !key.Part.IsGuard);
         foreach (var (_, present) in depended)
         {
             if (present.Doubt is { } doubt && present.Held.Version.Clock <= doubt.Since)
@@ -167,7 +165,7 @@ internal sealed class CommitRound(
             var (next, outcome, _) = ChangeFunction.Apply(part.ToChange(), present.Held, NewVersion(), now);
             if (outcome != ChangeOutcome.Changed)
             {
-                return refusal with { Outcome = outcome };
+                return refusal with { Outcome = outcome, Number = part.IsGuard ? CommitRequest.Locked : 0 };
             }
 
             if (values.Expand(part.Key, part.Action == CommitAction.Store ? part.Value : default) is not { } value)

@@ -10,15 +10,57 @@ namespace DistCache.Replication;
 /// Gives a commit the turns of all its keys at their leader. A commit would always lose against a key that changes all the time, so after a
 /// failed condition the turns can wait a moment for the retry.
 /// </summary>
-internal sealed class CommitTurns(CommitRound round, TimeProvider time, Timeouts timeouts)
+internal sealed class CommitTurns(CommitRound round, RetryTurns retryTurns, TimeProvider time, Timeouts timeouts)
 {
     /// <summary>The turns that wait for a retry, by their first key.</summary>
     private readonly ConcurrentDictionary<string, Turns> _reserved = new();
 
-    public async Task<ChangeReply> RunAsync(ChangeLeader leader, CommitRequest request)
+    public Task<ChangeReply> RunAsync(ChangeLeader leader, NodeName from, CommitRequest request) =>
+        request.Parts is [{ IsGuard: true } guard, { IsWrite: true, Value.Patch: null } write]
+            ? RunOneWriteAsync(leader, from, request with { Parts = [guard] }, write)
+            : RunAllAsync(leader, request);
+
+    /// <summary>
+    /// A single write can be taken back, so it is an ordinary change in the turn of its guard. That spares it the question to the replicas.
+    /// </summary>
+    private async Task<ChangeReply> RunOneWriteAsync(ChangeLeader leader, NodeName from, CommitRequest check, CommitPart write)
     {
-        // All commits take their turns in this order, so no two of them wait for each other.
-        string[] keys = [.. request.Parts.Select(static part => Encoding.Latin1.GetString(part.Key.Span)).Order(StringComparer.Ordinal)];
+        var set = write.ToChange() with { Id = check.Id, Deadline = check.Deadline, ReservesRetry = check.ReservesRetry };
+        ChangeReply? refusal = null;
+        var reply = await (retryTurns.Concerns(set) ? retryTurns.LeadAsync(from, set, RunInTurnAsync) : RunInTurnAsync()).ConfigureAwait(
+            false
+        );
+        return refusal ?? (reply.Outcome == ChangeOutcome.Changed ? reply with { Versions = [reply.Version] } : reply);
+
+        async Task<ChangeReply> RunInTurnAsync()
+        {
+            var turn = new Turns([NameOf(check.Parts[0])]);
+            try
+            {
+                await turn.TakeAsync(leader).ConfigureAwait(false);
+                var checkReply = await round.RunAsync(check).ConfigureAwait(false);
+                if (checkReply.Outcome == ChangeOutcome.Changed)
+                {
+                    return await leader.RunInOrderAsync(set).ConfigureAwait(false);
+                }
+
+                // The caller has lost no race for the key, so it gets no turn for a retry.
+                refusal = checkReply;
+                return checkReply with { Outcome = ChangeOutcome.Refused };
+            }
+            finally
+            {
+                turn.End();
+            }
+        }
+    }
+
+    private static string NameOf(CommitPart part) => Encoding.Latin1.GetString(part.Key.Span);
+
+    private async Task<ChangeReply> RunAllAsync(ChangeLeader leader, CommitRequest request)
+    {
+        // All commits take their turns in this order, which begins with the guard, so no two of them wait for each other.
+        string[] keys = [.. request.Parts.Select(NameOf).OrderDescending(StringComparer.Ordinal)];
         if (_reserved.TryRemove(keys[0], out var reserved) && !reserved.Keys.SequenceEqual(keys))
         {
             reserved.End();
@@ -33,7 +75,10 @@ internal sealed class CommitTurns(CommitRound round, TimeProvider time, Timeouts
             var reply = await round.RunAsync(request).ConfigureAwait(false);
 
             // A retry does not reserve the turns again, or the other changes would starve.
-            waitsForRetry = reply.Outcome == ChangeOutcome.NotExpected && request.ReservesRetry && reserved is null;
+            waitsForRetry =
+                reply is { Outcome: ChangeOutcome.NotExpected, Number: not CommitRequest.Locked }
+                && request.ReservesRetry
+                && reserved is null;
             return reply;
         }
         finally
