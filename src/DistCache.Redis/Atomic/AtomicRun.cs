@@ -33,7 +33,7 @@ internal sealed class AtomicRun(RedisStore target, IEnumerable<ReadOnlyMemory<by
     /// <summary>Only later attempts reserve their retry, as in <see cref="RedisStore.UpdateAsync"/>.</summary>
     private const int AttemptsWithoutTurn = 3;
 
-    /// <summary>A run that can be declined is declined if plain commands have overtaken it this often, in spite of its reservations.</summary>
+    /// <summary>A run is declined, if that is allowed, when plain commands have overtaken it this often despite its reservations.</summary>
     private const int LossesBeforeDeclining = 16;
 
     private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(30);

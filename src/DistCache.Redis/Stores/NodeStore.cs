@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Collections.Concurrent;
-using System.Runtime.CompilerServices;
 using DistCache.Caches;
 using DistCache.Diagnostics;
 using DistCache.Engine;
@@ -27,30 +26,11 @@ internal sealed class NodeStore(
     SharedStoreState? shared = null
 ) : RedisStore(time)
 {
-    /// <summary>Values up to this length do not count as unsent bytes: the limit on concurrent commands already bounds them.</summary>
-    private const int LargeValueBytes = 4 << 10;
-
-    /// <summary>Room for four values of the maximum length, unless the process has little memory.</summary>
-    private static readonly long MaximumUnsentBytes = Math.Min(256 << 20, BufferBudget.DefaultBytes);
-
     private readonly OperationObserver _observer = new(CacheUse.RedisPort, node.HotKeys);
-    private readonly StrongBox<long> _unsentBytes = new();
+    private UnsentValues _unsent = new();
     private CommandMemory _memory = CommandMemory.Unlimited;
     private Action<ReadOnlyMemory<byte>, EntryVersion>? _written;
     private KeyReservation? _reservation;
-
-    /// <summary>The part of <see cref="UnsentBytes"/> that this store's command has added.</summary>
-    private long _ownUnsentBytes;
-
-    private static RedisException Unanswered => new("ERR nothing was changed: the nodes that have the key did not answer in time");
-
-    private static RedisException TooLarge => new("OOM the value does not fit into the memory budget of a node (Memory.SizeLimit)");
-
-    private static RedisException TooFewMembers =>
-        new("ERR nothing was changed: fewer nodes are reachable than Replication.MinimumMembers requires");
-
-    /// <summary>The message avoids error codes that would make a client retry the command.</summary>
-    private static RedisException Unknown => new("ERR whether the command took effect is unknown: a node did not answer in time");
 
     public NodeEntrance Node => node;
 
@@ -78,8 +58,8 @@ internal sealed class NodeStore(
     /// </summary>
     public long UnsentBytes
     {
-        get => _unsentBytes.Value;
-        set => AddUnsent(value - _unsentBytes.Value);
+        get => _unsent.Bytes;
+        set => _unsent.Add(value - _unsent.Bytes);
     }
 
     /// <inheritdoc/>
@@ -89,7 +69,7 @@ internal sealed class NodeStore(
     public NodeStore ForCommand(CommandMemory memory)
     {
         var store = (NodeStore)MemberwiseClone();
-        (store._memory, store._ownUnsentBytes) = (memory, 0);
+        (store._memory, store._unsent) = (memory, _unsent.ForCommand());
         return store;
     }
 
@@ -97,7 +77,7 @@ internal sealed class NodeStore(
     public Task WaitForNewOwnersAsync(Slot slot) => Shared.Trials?.WaitAsync(slot) ?? Task.CompletedTask;
 
     /// <summary>The command has dropped the values that it has read.</summary>
-    public void ForgetUnsent() => AddUnsent(-_ownUnsentBytes);
+    public void ForgetUnsent() => _unsent.ForgetOwn();
 
     /// <summary>Returns a store over the same entries, with its own count of unsent bytes.</summary>
     public NodeStore ForClient(Watches? own = null) => new(node, Time, watched: null, Shared) { OwnWatches = own };
@@ -163,9 +143,7 @@ internal sealed class NodeStore(
             var entry = await ReadAsync(key, isUse, withValue: true, ReadPurpose.Inspection).ConfigureAwait(false);
             var reply = function(entry);
             Release(key, entry.Value);
-
-            // No reply counts as more than a quarter of the limit, so that each collection can be read.
-            CountUnsent((int)Math.Min(reply.SizeBytes, MaximumUnsentBytes / 4));
+            _unsent.CountReply(reply);
             return reply;
         }
         finally
@@ -409,7 +387,7 @@ internal sealed class NodeStore(
             // Another client may just have created the entry, so read once more before giving up.
             if (isRepeated)
             {
-                throw Unanswered;
+                throw ChangeErrors.Unanswered;
             }
         }
     }
@@ -461,7 +439,7 @@ internal sealed class NodeStore(
         node.Entries.ReadFailures.Apply(read.Failure);
         if (read.Failure is not null && isForChange)
         {
-            throw Unanswered;
+            throw ChangeErrors.Unanswered;
         }
 
         operation?.Found(read.IsHit);
@@ -488,23 +466,7 @@ internal sealed class NodeStore(
     private void AdmitReply(int length)
     {
         Admit(length);
-        CountUnsent(length);
-    }
-
-    private long AddUnsent(long bytes)
-    {
-        Interlocked.Add(ref _ownUnsentBytes, bytes);
-        return Interlocked.Add(ref _unsentBytes.Value, bytes);
-    }
-
-    private void CountUnsent(int length)
-    {
-        if (length > LargeValueBytes && AddUnsent(length) > MaximumUnsentBytes)
-        {
-            throw new RedisException(
-                $"ERR the values that this connection reads at once exceed {MaximumUnsentBytes >> 20} MiB: ask for fewer at a time"
-            );
-        }
+        _unsent.CountValue(length);
     }
 
     /// <summary>
@@ -534,30 +496,14 @@ internal sealed class NodeStore(
     private async ValueTask<ChangeReply> ChangeAsync(ChangeRequest request)
     {
         await WaitForNewOwnersAsync(Slot.Of(request.Key.Span)).ConfigureAwait(false);
-        var onlyChecks = request is CommitRequest { HasWrites: false };
         Memory.BeginWrite();
         var reply = await node.Entries.ChangeAsync(request, ChangeMode.ContinuesInline, CancellationToken.None).ConfigureAwait(false);
-        if (onlyChecks || reply.Outcome is ChangeOutcome.NotExpected or ChangeOutcome.NoNumber)
+        if (request is CommitRequest { HasWrites: false } || reply.Outcome is ChangeOutcome.NotExpected or ChangeOutcome.NoNumber)
         {
             Memory.CancelWrite();
         }
 
-        return reply.Outcome switch
-        {
-            ChangeOutcome.Unknown
-            or ChangeOutcome.Refused when onlyChecks && node.Options.Replication.OnReadFailure == OnReadFailure.Miss => reply with
-            {
-                Outcome = ChangeOutcome.Changed,
-            },
-            ChangeOutcome.Changed or ChangeOutcome.NotExpected or ChangeOutcome.NoNumber => reply,
-            ChangeOutcome.NotUpgraded when request is CommitRequest => reply,
-            ChangeOutcome.Overflow => throw RedisException.Overflow,
-            ChangeOutcome.TooLarge => throw TooLarge,
-            ChangeOutcome.NotUpgraded => throw new RedisException("ERR a node of an earlier release is a member: finish the upgrade"),
-            ChangeOutcome.TooFewMembers => throw TooFewMembers,
-            ChangeOutcome.Unknown when !onlyChecks => throw Unknown,
-            _ => throw Unanswered,
-        };
+        return ChangeErrors.ThrowIfFailed(request, reply, node.Options.Replication.OnReadFailure);
     }
 }
 

@@ -1,6 +1,5 @@
 using DistCache.Entries;
 using DistCache.Redis.Protocol;
-using DistCache.Redis.Scripts;
 using DistCache.Redis.Values;
 
 namespace DistCache.Redis.Commands;

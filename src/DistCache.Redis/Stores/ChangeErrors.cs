@@ -1,0 +1,39 @@
+using DistCache.Protocol;
+using DistCache.Redis.Protocol;
+
+namespace DistCache.Redis;
+
+/// <summary>The errors that a Redis client gets for a change that the leader has not decided.</summary>
+internal static class ChangeErrors
+{
+    public static RedisException Unanswered => new("ERR nothing was changed: the nodes that have the key did not answer in time");
+
+    private static RedisException TooLarge => new("OOM the value does not fit into the memory budget of a node (Memory.SizeLimit)");
+
+    private static RedisException TooFewMembers =>
+        new("ERR nothing was changed: fewer nodes are reachable than Replication.MinimumMembers requires");
+
+    /// <summary>The message avoids error codes that would make a client retry the command.</summary>
+    private static RedisException Unknown => new("ERR whether the command took effect is unknown: a node did not answer in time");
+
+    /// <summary>Returns the reply if the caller can act on it. A commit that only checks is a read, and fails as reads do.</summary>
+    public static ChangeReply ThrowIfFailed(ChangeRequest request, ChangeReply reply, OnReadFailure onReadFailure) =>
+        reply.Outcome switch
+        {
+            ChangeOutcome.Changed or ChangeOutcome.NotExpected or ChangeOutcome.NoNumber => reply,
+            ChangeOutcome.NotUpgraded when request is CommitRequest => reply,
+            ChangeOutcome.Unknown or ChangeOutcome.Refused when request is CommitRequest { HasWrites: false } => onReadFailure
+            == OnReadFailure.Miss
+                ? reply with
+                {
+                    Outcome = ChangeOutcome.Changed,
+                }
+                : throw Unanswered,
+            ChangeOutcome.Overflow => throw RedisException.Overflow,
+            ChangeOutcome.TooLarge => throw TooLarge,
+            ChangeOutcome.NotUpgraded => throw new RedisException("ERR a node of an earlier release is a member: finish the upgrade"),
+            ChangeOutcome.TooFewMembers => throw TooFewMembers,
+            ChangeOutcome.Unknown => throw Unknown,
+            _ => throw Unanswered,
+        };
+}
