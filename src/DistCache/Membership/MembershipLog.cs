@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using DistCache.Diagnostics;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
@@ -5,8 +6,14 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Membership;
 
 /// <summary>Logs and counts what <see cref="Swim"/> has decided.</summary>
-internal sealed class MembershipLog(ILogger logger)
+internal sealed class MembershipLog(ILogger logger, TimeProvider time)
 {
+    /// <summary>A process that has just started compiles its code, so it misses a probe now and then without any fault.</summary>
+    private static readonly TimeSpan StartTime = TimeSpan.FromSeconds(30);
+
+    /// <summary>The timestamp at which each member has joined or restarted, for as long as the member may be starting.</summary>
+    private readonly ConcurrentDictionary<NodeName, long> _starting = [];
+
     private string? _lastFailure;
 
     /// <param name="actions">What was decided.</param>
@@ -72,6 +79,7 @@ internal sealed class MembershipLog(ILogger logger)
     private void Write(MemberChange change, NodeName self, bool isJoining)
     {
         var from = change.From?.ToString() ?? "unknown";
+        NoteStart(change);
         if (change.Member.Name == self)
         {
             Log.SelfChanged(logger, change.Member, change.To, change.Why);
@@ -79,12 +87,27 @@ internal sealed class MembershipLog(ILogger logger)
         else if (change.To is MemberState.Suspect or MemberState.Dead)
         {
             var what = change.To == MemberState.Dead ? "is declared dead" : "may have failed";
-            Log.MemberFailing(logger, change.Member.Name, what, from, change.To, change.Why);
+            var level =
+                change.To == MemberState.Suspect && _starting.ContainsKey(change.Member.Name) ? LogLevel.Information : LogLevel.Warning;
+            Log.MemberFailing(logger, level, change.Member.Name, what, from, change.To, change.Why);
         }
         else
         {
             var (level, what) = Describe(change);
             Log.MemberChanged(logger, isJoining ? LogLevel.Debug : level, change.Member.Name, what, from, change.To, change.Why);
+        }
+    }
+
+    private void NoteStart(MemberChange change)
+    {
+        foreach (var started in _starting.Where(member => time.GetElapsedTime(member.Value) >= StartTime))
+        {
+            _starting.TryRemove(started);
+        }
+
+        if (change is { From: null or MemberState.Left } or { IsRestart: true })
+        {
+            _starting[change.Member.Name] = time.GetTimestamp();
         }
     }
 

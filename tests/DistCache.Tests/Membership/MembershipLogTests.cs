@@ -1,5 +1,6 @@
 using DistCache.Membership;
 using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
 
 namespace DistCache.Tests.Membership;
 
@@ -15,8 +16,30 @@ internal sealed class MembershipLogTests
         var (log, actions) = (new LineLogger(), new SwimActions());
         actions.Changes.Add(new MemberChange(new NodeIdentity(NodeName.Parse("b"), 1), MemberState.Leaving, MemberState.Left, why));
 
-        new MembershipLog(log).Write(actions, NodeName.Parse("a"), isJoining: false);
+        new MembershipLog(log, TimeProvider.System).Write(actions, NodeName.Parse("a"), isJoining: false);
 
         Assert.That(log.Collector.LatestRecord.Message, Is.EqualTo(line));
+    }
+
+    [TestCase(29, MemberState.Suspect, LogLevel.Information)]
+    [TestCase(30, MemberState.Suspect, LogLevel.Warning)]
+    [TestCase(1, MemberState.Dead, LogLevel.Warning)]
+    public void Member_ThatFails_IsAWarningUnlessItIsOnlySlowAtItsStart(int seconds, MemberState state, LogLevel level)
+    {
+        var (lines, time, member) = (new LineLogger(), new ManualTime(), new NodeIdentity(NodeName.Parse("b"), 1));
+        var log = new MembershipLog(lines, time);
+
+        Write(new MemberChange(member, From: null, MemberState.Alive, "it said so"));
+        time.Advance(TimeSpan.FromSeconds(seconds));
+        Write(new MemberChange(member, MemberState.Alive, state, "it did not respond"));
+
+        Assert.That((lines.Collector.LatestRecord.Id.Id, lines.Collector.LatestRecord.Level), Is.EqualTo((201, level)));
+
+        void Write(MemberChange change)
+        {
+            var actions = new SwimActions();
+            actions.Changes.Add(change);
+            log.Write(actions, NodeName.Parse("a"), isJoining: false);
+        }
     }
 }

@@ -58,11 +58,11 @@ internal static partial class Log
     )]
     public static partial void LockNotReleased(ILogger logger, long token);
 
-    [LoggerMessage(690, LogLevel.Information, "Renewing locks now need a majority among {Count} servers. {First} breaks a tie.")]
-    public static partial void VotersChanged(ILogger logger, int count, string first);
+    [LoggerMessage(EventId = 690, Message = "Renewing locks now need a majority among {Count} servers. {First} breaks a tie.")]
+    public static partial void VotersChanged(ILogger logger, LogLevel level, int count, string first);
 
-    [LoggerMessage(691, LogLevel.Warning, "{Problem} Plain reads and writes do not depend on the voters.")]
-    public static partial void LocksRefused(ILogger logger, string problem);
+    [LoggerMessage(EventId = 691, Message = "{Problem} Plain reads and writes do not depend on the voters.")]
+    public static partial void LocksRefused(ILogger logger, LogLevel level, string problem);
 
     [LoggerMessage(
         692,

@@ -18,8 +18,16 @@ internal static partial class Log
         string why
     );
 
-    [LoggerMessage(201, LogLevel.Warning, "Member {Member} {What}, because {Why}.")]
-    public static partial void MemberFailing(ILogger logger, NodeName member, string what, string from, MemberState to, string why);
+    [LoggerMessage(EventId = 201, Message = "Member {Member} {What}, because {Why}.")]
+    public static partial void MemberFailing(
+        ILogger logger,
+        LogLevel level,
+        NodeName member,
+        string what,
+        string from,
+        MemberState to,
+        string why
+    );
 #pragma warning restore SYSLIB1015
 
     [LoggerMessage(202, LogLevel.Debug, "This node is {Member}, {To}, because {Why}.")]

@@ -35,6 +35,7 @@ internal sealed class LocalVoter
     private readonly HolderRecords _records;
     private readonly TimeProvider _time;
     private readonly Random _random;
+    private volatile bool _areLocksUsed;
 
     /// <summary>The lineages that this server has abandoned. It returns to such a lineage only while that lineage works.</summary>
     private readonly HashSet<ulong> _abandoned = [];
@@ -100,8 +101,14 @@ internal sealed class LocalVoter
         }
     }
 
+    /// <summary>Some node has asked for a renewing lock since this one started. Until then the voters concern nobody.</summary>
+    public bool AreLocksUsed => _areLocksUsed;
+
+    public void NoteUse() => _areLocksUsed = true;
+
     public VoteReply Handle(VoteRequest request)
     {
+        NoteUse();
         if (request.Action == WitnessAction.Withdraw)
         {
             _records.Remove(request.Lock, request.Holder);

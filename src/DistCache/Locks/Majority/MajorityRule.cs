@@ -1,4 +1,3 @@
-using DistCache.Diagnostics;
 using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
@@ -31,7 +30,6 @@ internal sealed class MajorityRule
     private readonly Forgetting _forgetting;
     private volatile bool _applies;
     private volatile bool _hasStarted;
-    private ElectorateStatus? _reported;
 
     /// <param name="context">What the classes of the node share.</param>
     /// <param name="records">The holders that this node has recorded.</param>
@@ -90,7 +88,8 @@ internal sealed class MajorityRule
         {
             _keeper.Join(membership);
             _context.Tasks.Repeat(nameof(ElectorateKeeper), ElectorateKeeper.Interval, _keeper.Tick);
-            _context.Tasks.Repeat(nameof(MajorityRule), ReportInterval, LogChanges);
+            var log = new ElectorateLog(Voter, _context.Logger);
+            _context.Tasks.Repeat(nameof(MajorityRule), ReportInterval, () => log.Write(Describe()));
         }
     }
 
@@ -223,30 +222,6 @@ internal sealed class MajorityRule
             where !_context.Routing.Members.Members.Any(member => member.IsLive && member.Address.Host == rival.Address.Host)
             select (PeerAddress?)rival.Address
         ).FirstOrDefault();
-
-    private void LogChanges()
-    {
-        if (Describe() is not { } status)
-        {
-            return;
-        }
-
-        (var last, _reported) = (_reported, status);
-        if (status.Voters.Length > 0 && !status.Voters.SequenceEqual(last?.Voters ?? []))
-        {
-            Log.VotersChanged(_context.Logger, status.Voters.Length, status.Voters[0]);
-        }
-
-        if (status.Problem is { } problem && problem != last?.Problem && !Voter.State.IsLeaving)
-        {
-            Log.LocksRefused(_context.Logger, problem);
-        }
-
-        if (status.Warning is { } warning && last?.Warning is null)
-        {
-            Log.ServersDoNotVote(_context.Logger, warning);
-        }
-    }
 
     /// <summary>A later process with the voter's name is a live member, like a restarted pod of a StatefulSet.</summary>
     private bool HasSuccessor(Voter voter) => _context.Routing.Members.Find(voter.Name) is { IsLive: true };

@@ -35,6 +35,7 @@ internal sealed class MajorityVotes(NodeContext context, LocalVoter localVoter, 
     /// <param name="isRenewal">The holder still relies on an earlier confirmation.</param>
     public async Task<Confirmation> ConfirmAsync(LockClaim claim, TimeSpan duration, bool isRenewal)
     {
+        localVoter.NoteUse();
         var startedAt = context.Time.GetTimestamp();
         var milliseconds = claim.IsProbe ? 0 : (int)Math.Ceiling((duration + LongestAttempt).TotalMilliseconds);
         var request = new VoteRequest(

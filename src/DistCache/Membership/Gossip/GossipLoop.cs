@@ -53,7 +53,7 @@ internal sealed class GossipLoop : IMembership
         _timing = SwimTiming.Of(settings.Profile);
         _settings = settings;
         _swim = new Swim(settings, time.GetUtcNow().ToUnixTimeMilliseconds(), random, Now());
-        _log = new MembershipLog(logger);
+        _log = new MembershipLog(logger, time);
         _views = new ViewPublisher(_swim.BuildView(Now()), logger);
         _seedConnector = new SeedConnector(seeds, time, logger);
         _exchanges = new PushPullCoalescer(time, ExchangeOnceAsync);

@@ -1,0 +1,43 @@
+using DistCache.Diagnostics;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Locks;
+
+/// <summary>
+/// Logs each change of the voters and of their problems once. An application that takes no renewing lock reads only of a lost majority,
+/// which would refuse its first lock too.
+/// </summary>
+internal sealed class ElectorateLog(LocalVoter voter, ILogger logger)
+{
+    private string[] _voters = [];
+    private (string? Text, LogLevel Level) _problem;
+    private bool _hasWarnedOfSetting;
+
+    public void Write(ElectorateStatus? status)
+    {
+        if (status is null)
+        {
+            return;
+        }
+
+        if (status.Voters.Length > 0 && !status.Voters.SequenceEqual(_voters))
+        {
+            Log.VotersChanged(logger, voter.AreLocksUsed ? LogLevel.Information : LogLevel.Debug, status.Voters.Length, status.Voters[0]);
+        }
+
+        // A problem that was logged at Debug is logged again when it begins to matter.
+        var hasLostMajority = status.LacksMajority && status.Voters.Length > 0;
+        var level = voter.AreLocksUsed || hasLostMajority ? LogLevel.Warning : LogLevel.Debug;
+        if (status.Problem is { } problem && (problem, level) != _problem && !voter.State.IsLeaving)
+        {
+            Log.LocksRefused(logger, level, problem);
+        }
+
+        if (status.Warning is { } warning && !_hasWarnedOfSetting)
+        {
+            Log.ServersDoNotVote(logger, warning);
+        }
+
+        (_voters, _problem, _hasWarnedOfSetting) = ([.. status.Voters], (status.Problem, level), status.Warning is not null);
+    }
+}
