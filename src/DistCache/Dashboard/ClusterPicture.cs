@@ -13,6 +13,11 @@ internal sealed record ClusterPicture(string Cluster, string Node, int Copies, M
     /// <summary>When the snapshot was taken, in milliseconds since 1970. A proxy may delay it, so rates do not use its arrival.</summary>
     public long At { get; init; }
 
+    /// <summary>How many more copies each entry should have.</summary>
+    public int MissingCopies { get; init; }
+
+    public Verdict Verdict => Verdict.Of(this);
+
     /// <summary>The keys with the most operations on all members together, the hottest first.</summary>
     public ShownKey[] HotKeys { get; init; } = [];
 
@@ -25,7 +30,13 @@ internal sealed record MemberPicture(string Name, string Address, string Zone, s
 {
     /// <summary>The member holds no entries.</summary>
     public bool IsClient { get; init; }
+
+    /// <summary>The member was asked for its status, and gave none.</summary>
+    public bool IsSilent { get; init; }
+
+    /// <summary>The slot map still counts on the member for copies of entries.</summary>
+    public bool IsOwner { get; init; }
 }
 
-/// <summary>A line of a member's log.</summary>
+/// <summary>A line of the log, with the member that has logged it, or the number of such members.</summary>
 internal sealed record ClusterEvent(string Node, DateTimeOffset At, bool IsWarning, string Text);

@@ -16,17 +16,14 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
 {
     public const int MaximumViewers = 100;
 
-    private const int EventsShown = 30;
-
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(2);
 
     private readonly Lock _lock = new();
 
     /// <summary>
-    /// The members' latest log lines, newest first. This list and the event counts need no lock: only <see cref="DrawAsync"/> uses them,
-    /// and it never runs concurrently.
+    /// The events and their counts need no lock: only <see cref="DrawAsync"/> uses them, and it never runs concurrently.
     /// </summary>
-    private readonly List<ClusterEvent> _events = [];
+    private readonly ClusterEvents _events = new();
 
     /// <summary>How many log lines of each member were received, so that the member sends only newer lines.</summary>
     private Dictionary<NodeIdentity, long> _eventCounts = [];
@@ -120,13 +117,9 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
         var statuses = await Task.WhenAll(members.Select(AskAsync)).ConfigureAwait(false);
         foreach (var (member, status) in members.Zip(statuses))
         {
-            _events.AddRange(
-                (status?.Events ?? []).Select(line => new ClusterEvent(member.Name.ToString(), line.At, line.IsWarning, line.Text))
-            );
+            _events.Add(member.Name.ToString(), status?.Events ?? []);
         }
 
-        _events.Sort(static (left, right) => right.At.CompareTo(left.At));
-        _events.RemoveRange(Math.Min(_events.Count, EventsShown), Math.Max(0, _events.Count - EventsShown));
         _eventCounts = members
             .Zip(statuses)
             .ToDictionary(
@@ -139,12 +132,13 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
             view.Self.Name.ToString(),
             view.OwnersPerSlot,
             [.. members.Zip(statuses, Draw)],
-            _events
+            _events.Latest
         )
         {
             At = time.GetUtcNow().ToUnixTimeMilliseconds(),
             HotKeys = HottestOf(statuses),
             HidesKeys = !showsKeys,
+            MissingCopies = view.MissingOwners,
         };
         return JsonSerializer.SerializeToUtf8Bytes(picture, DashboardJson.Default.ClusterPicture);
 
@@ -176,6 +170,8 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
             )
             {
                 IsClient = member.IsClient,
+                IsSilent = status is null && member.State == MemberState.Alive && !node.Topology.RunsFirstRelease(member),
+                IsOwner = view.Owners.Any(owner => owner.Name == member.Name),
             };
         }
     }

@@ -53,6 +53,9 @@ internal sealed record NodeStatus(
     /// <summary>Its disk tier; null if it has none.</summary>
     public TierStatus? Tier { get; init; }
 
+    /// <summary>What is wrong with it; null if no dashboard has asked, and from a node of release 0.4 or earlier.</summary>
+    public NodeTroubles? Troubles { get; init; }
+
     /// <summary>It answers an <see cref="AdminRequest"/>; false from a node of release 0.2 or 0.3.</summary>
     public bool TakesJobs { get; init; }
 
@@ -71,6 +74,12 @@ internal sealed record NodeStatus(
 
     public StatusReply ToReply() => new(JsonSerializer.SerializeToUtf8Bytes(this, StatusJson.Default.NodeStatus));
 }
+
+/// <summary>What a node knows to be wrong, without asking any other node.</summary>
+/// <param name="LacksMajority">It sees no majority of the voters, and refuses renewing locks.</param>
+/// <param name="MustNotStop">Its crash could lose entries, as far as it knows.</param>
+/// <param name="FileProblem">Why its entries are not saved, or why saved entries are not loaded; null if they are.</param>
+internal sealed record NodeTroubles(bool LacksMajority, bool MustNotStop, string? FileProblem);
 
 /// <summary>The part of <see cref="TierStatistics"/> that the dashboard shows, and the tier's problem if it has one.</summary>
 internal sealed record TierStatus(long Entries, long FileBytes, long LimitBytes, long Hits, long WrittenBytes, string? Problem);

@@ -72,6 +72,65 @@ internal sealed class DashboardPageTests : ClusterTest
         Assert.That(problems, Is.Empty);
     }
 
+    [TestCase(1_280, false)]
+    [TestCase(390, true)]
+    public async Task Bar_WhenAnotherNodeAndThenThePagesOwnNodeFail_SaysSoInView(int width, bool ownNodeHangs)
+    {
+        await using var chromium = await Chromium.StartAsync();
+        var cluster = NewCluster(2, NodeHost.WebRole, PatientCalls, "--environment=Development");
+        await cluster.StartAllAsync();
+        await FillAsync(cluster, 50, "key");
+        await using var context = await chromium.Browser.NewContextAsync(
+            new()
+            {
+                ViewportSize = new() { Width = width, Height = 600 },
+            }
+        );
+        context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
+        var page = await context.NewPageAsync();
+        var problems = new ConcurrentQueue<string>();
+        page.PageError += (_, error) => problems.Enqueue(error);
+        await page.GotoAsync($"{cluster.UrlOf(0)}/distcache");
+
+        await ExpectAsync("good", "Nothing is wrong");
+        Assert.That(await TopOfAsync("#members") < await TopOfAsync(".charts"), Is.EqualTo(width < 500), "Members come first on a phone.");
+
+        await cluster[1].KillAsync();
+        await ExpectAsync("bad", "node-2 is dead, so each entry has only 1 of its 2 copies");
+        await page.Locator("#seen", new() { HasText = "1 copy of each entry" }).WaitForAsync();
+
+        if (ownNodeHangs)
+        {
+            cluster[0].Pause();
+        }
+        else
+        {
+            await cluster[0].KillAsync();
+        }
+
+        await ExpectAsync("bad", "This page is out of date: it has lost its node node-1");
+        await page.Locator("#members .state", new() { HasText = "Alive" }).WaitForAsync(new() { State = WaitForSelectorState.Detached });
+        await page.EvaluateAsync("scrollTo(0, document.body.scrollHeight)");
+        Assert.That((await page.EvaluateAsync<double>("scrollY"), await TopOfAsync("#verdict")) is (> 0, 0), "The bar stays in view.");
+
+        if (ownNodeHangs)
+        {
+            cluster[0].Continue();
+            await page.Locator("#members .state", new() { HasText = "Alive" }).WaitForAsync();
+        }
+
+        Assert.That(problems, Is.Empty);
+
+        Task<double> TopOfAsync(string part) =>
+            page.Locator(part).EvaluateAsync<double>("part => Math.round(part.getBoundingClientRect().top)");
+
+        async Task ExpectAsync(string level, string text)
+        {
+            await page.Locator($"#verdict.{level}", new() { HasText = text }).WaitForAsync();
+            await Chromium.TakePictureAsync(page, $"dashboard-{width}-{text.Split(' ')[0]}");
+        }
+    }
+
     [Test]
     public async Task Dashboard_BehindNginxBelowAPath_AnswersQuestions()
     {

@@ -69,6 +69,9 @@ internal readonly record struct TopologyView(RoutingSnapshot Routing)
     /// <summary>How many owners each slot has.</summary>
     public int OwnersPerSlot => Routing.SlotMap.OwnerCount;
 
+    /// <summary>How many more owners each slot should have.</summary>
+    public int MissingOwners => Routing.MissingOwners;
+
     public bool IsSelf(Member member) => Routing.IsSelf(member);
 
     public Member PrimaryOf(Slot slot) => Routing[Routing.SlotMap.Owners(slot)[0]];

@@ -23,6 +23,8 @@ internal sealed class StatusReader(
         ?.InformationalVersion.Split('+')[0]
         ?? "";
 
+    public required TroubleReader Troubles { get; init; }
+
     public async ValueTask<PeerReply> AnswerAsync(StatusRequest request)
     {
         var view = topology.Current;
@@ -62,6 +64,7 @@ internal sealed class StatusReader(
         {
             TakesJobs = true,
             Admission = admission?.Answer,
+            Troubles = eventsAfter is null ? null : Troubles.Read(),
             Evictions = memory.Store.Statistics.EvictedForSize,
             Singletons = singletons.Length > 0 ? singletons : null,
             Tier = numbers.Tier is { } tier

@@ -108,7 +108,10 @@ internal sealed class Node : IPeerHandler
             Admission,
             Events,
             _operations
-        );
+        )
+        {
+            Troubles = new(Engine.Locks, Engine.Repair, Engine.Restart),
+        };
         Engine.Router.AddAwaited<StatusRequest>((_, request) => status.AnswerAsync(request));
 
         // The name is the tag of each gauge, and a node that is named after its address has no name until its port is open.

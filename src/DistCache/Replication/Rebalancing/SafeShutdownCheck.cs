@@ -25,6 +25,9 @@ internal sealed class SafeShutdownCheck(
     ReplicationOptions options
 )
 {
+    /// <summary>All conditions hold that this node can check without asking the others.</summary>
+    public bool IsSafeAsFarAsKnown => routingManager.Current is var routing && (routing.IsClient || IsSafeHere(routing));
+
     public async Task<bool> IsSafeAsync(CancellationToken cancellationToken)
     {
         var routing = routingManager.Current;

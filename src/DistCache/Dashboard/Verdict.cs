@@ -1,0 +1,76 @@
+namespace DistCache.Dashboard;
+
+/// <summary>The one sentence at the top of the page: the worst thing that is wrong with the cluster.</summary>
+/// <param name="Level">The class of the page's bar: good, warn or bad.</param>
+/// <param name="Text">The sentence.</param>
+/// <param name="LacksCopies">Some entries have fewer copies than the slot map gives them.</param>
+internal sealed record Verdict(string Level, string Text, bool LacksCopies)
+{
+    private const string Good = "good";
+    private const string Warn = "warn";
+    private const string Bad = "bad";
+    private const int NamesShown = 3;
+
+    public static Verdict Of(ClusterPicture picture)
+    {
+        var servers = Array.FindAll(picture.Members, static member => !member.IsClient && member.State != nameof(MemberState.Left));
+        var dead = Array.FindAll(servers, static server => server.State == nameof(MemberState.Dead));
+        var silent = servers.Except(dead).Where(static server => server.IsSilent || server.State == nameof(MemberState.Suspect)).ToArray();
+        var importing = Array.FindAll(servers, static server => server.Status?.ImportingSlots > 0);
+        var lacksCopies = silent.Length > 0 || importing.Length > 0 || Array.Exists(dead, static server => server.IsOwner);
+        var (level, text) = FindFailure(picture, servers, dead, silent, lacksCopies) ?? FindRisk(picture, servers, dead, importing);
+        return new Verdict(level, text, lacksCopies);
+    }
+
+    private static (string, string)? FindFailure(
+        ClusterPicture picture,
+        MemberPicture[] servers,
+        MemberPicture[] dead,
+        MemberPicture[] silent,
+        bool lacksCopies
+    )
+    {
+        var wanted = picture.Copies + picture.MissingCopies;
+        MemberPicture[] absent = [.. dead, .. silent];
+        return servers.Length == dead.Length ? (Bad, "No server is alive, so all calls fail: start a server.")
+            : absent.Length > 0 && Array.Exists(servers, static server => server.Status?.Troubles?.LacksMajority == true)
+                ? (Bad, $"Locks and singletons have stopped, because most servers are missing: bring back {Names(absent)}.")
+            : silent.Length > 0
+                ? (Bad, $"{Names(silent)} {Verb(silent, "does", "do")} not answer, so some entries lack a copy: stop no other node.")
+            : dead.Length > 0 && lacksCopies
+                ? (Bad, $"{AreDead(dead)}, and some entries lack a copy: stop no other node until they are copied again.")
+            : dead.Length > 0 && picture.MissingCopies > 0
+                ? (Bad, $"{AreDead(dead)}, so each entry has only {picture.Copies} of its {wanted} copies: start another node.")
+            : null;
+    }
+
+    private static (string, string) FindRisk(
+        ClusterPicture picture,
+        MemberPicture[] servers,
+        MemberPicture[] dead,
+        MemberPicture[] importing
+    )
+    {
+        var needed = Array.FindAll(servers, static server => server.Status?.Troubles?.MustNotStop == true);
+        var disk = servers.Select(static server =>
+            (server.Name, Problem: server.Status?.Troubles?.FileProblem ?? server.Status?.Tier?.Problem)
+        );
+        return disk.FirstOrDefault(static server => server.Problem is not null) is { Problem: { } problem } found
+                ? (Warn, $"{found.Name}: {problem}")
+            : importing.Length > 0
+                ? (Warn, $"{Names(importing)} still {Verb(importing, "fetches", "fetch")} entries: stop no node until that ends.")
+            : picture.Copies > 1 && needed.Length > 0
+                ? (Warn, $"{Names(needed)} must not stop now, because entries are still on their way to other nodes.")
+            : dead.Length > 0 ? (Warn, $"{AreDead(dead)}, and the other nodes have taken over.")
+            : picture.Copies > 1 ? (Good, $"Nothing is wrong: all servers answer, and each entry has {picture.Copies} copies.")
+            : (Good, "Nothing is wrong, but each entry has only one copy, so a crash loses entries.");
+    }
+
+    private static string AreDead(MemberPicture[] dead) => $"{Names(dead)} {Verb(dead, "is", "are")} dead";
+
+    private static string Verb(MemberPicture[] members, string singular, string plural) => members.Length == 1 ? singular : plural;
+
+    private static string Names(MemberPicture[] members) =>
+        string.Join(", ", members.Take(NamesShown).Select(static member => member.Name))
+        + (members.Length > NamesShown ? $" and {members.Length - NamesShown} more" : "");
+}

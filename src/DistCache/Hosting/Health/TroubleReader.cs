@@ -1,0 +1,17 @@
+using DistCache.Diagnostics;
+using DistCache.Engine;
+
+namespace DistCache.Hosting;
+
+/// <summary>Collects the <see cref="NodeTroubles"/> of this node.</summary>
+internal sealed class TroubleReader(LockPart locks, RepairPart repair, RestartPart restart)
+{
+    public NodeTroubles Read() =>
+        new(
+            locks.Majority.Describe() is { LacksMajority: true, Voters.Length: > 0 },
+            !repair.ShutdownCheck.IsSafeAsFarAsKnown,
+            restart.DiskLog?.Problem is { } problem
+                ? $"Entries are not written to Persistence.Folder: {problem}."
+                : restart.FindWaitForFiles()
+        );
+}

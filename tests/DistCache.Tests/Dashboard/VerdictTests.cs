@@ -1,0 +1,70 @@
+using DistCache.Dashboard;
+using DistCache.Diagnostics;
+
+namespace DistCache.Tests.Dashboard;
+
+/// <summary>The sentence at the top of the dashboard, and its list of events.</summary>
+internal sealed class VerdictTests
+{
+    /// <summary>Each word is the condition of one server. The servers are named a, b, c and so on.</summary>
+    [TestCase("well well well", 0, "good: Nothing is wrong: all servers answer, and each entry has 2 copies.")]
+    [TestCase("well well left", 0, "good: Nothing is wrong: all servers answer, and each entry has 2 copies.")]
+    [TestCase("needed", 1, "good: Nothing is wrong, but each entry has only one copy, so a crash loses entries.")]
+    [TestCase("needed well silent", 0, "bad, lacks copies: c does not answer, so some entries lack a copy: stop no other node.")]
+    [TestCase("well suspect suspect", 0, "bad, lacks copies: b, c do not answer, so some entries lack a copy: stop no other node.")]
+    [TestCase("well well dying", 0, "bad, lacks copies: c is dead, and some entries lack a copy: stop no other node until")]
+    [TestCase("well importing dead", 0, "bad, lacks copies: c is dead, and some entries lack a copy: stop no other node until")]
+    [TestCase("needed dead", 1, "bad: b is dead, so each entry has only 1 of its 2 copies: start another node.")]
+    [TestCase("well well dead", 0, "warn: c is dead, and the other nodes have taken over.")]
+    [TestCase("outvoted dead dead", 1, "bad: Locks and singletons have stopped, because most servers are missing: bring back b, c.")]
+    [TestCase("needed well importing", 0, "warn, lacks copies: c still fetches entries: stop no node until that ends.")]
+    [TestCase("well needed well", 0, "warn: b must not stop now, because entries are still on their way to other nodes.")]
+    [TestCase("well unsaved", 0, "warn: b: The disk is full.")]
+    [TestCase("well well dead dead dead dead dead", 0, "warn: c, d, e and 2 more are dead")]
+    [TestCase("dead dead", 0, "bad: No server is alive")]
+    public void Verdict_OfACluster_NamesItsWorstTrouble(string servers, int missingCopies, string expected)
+    {
+        MemberPicture[] members = [.. servers.Split(' ').Select(static (condition, i) => Server($"{(char)('a' + i)}", condition))];
+
+        var verdict = new ClusterPicture("shop", "a", 2 - missingCopies, members, []) { MissingCopies = missingCopies }.Verdict;
+
+        Assert.That($"{verdict.Level}{(verdict.LacksCopies ? ", lacks copies" : "")}: {verdict.Text}", Does.StartWith(expected));
+    }
+
+    [Test]
+    public void Line_ThatSeveralNodesHaveLogged_IsOneEventEachTime()
+    {
+        var events = new ClusterEvents();
+
+        events.Add("a", [Death(0, "it refuses connections"), Death(10, "it refuses connections")]);
+        events.Add("b", [Death(1, "a said so"), Death(11, "a said so"), Death(60, "it did not respond")]);
+
+        Assert.That(
+            events.Latest.Select(static one => $"{one.At.ToUnixTimeSeconds()} {one.Node}"),
+            Is.EqualTo(["60 b", "10 2 nodes", "0 2 nodes"])
+        );
+
+        static LoggedEvent Death(int second, string reason) =>
+            new(DateTimeOffset.FromUnixTimeSeconds(second), 201, IsWarning: true, $"Member c is declared dead, because {reason}.");
+    }
+
+    private static MemberPicture Server(string name, string condition)
+    {
+        var state = condition switch
+        {
+            "dead" or "dying" => MemberState.Dead,
+            "suspect" => MemberState.Suspect,
+            "left" => MemberState.Left,
+            _ => MemberState.Alive,
+        };
+        var status = new NodeStatus("0.5", 0, 0, 1, condition == "importing" ? 9 : 0, 0, 0, 0, 0, 0, default, null, null, 0, null)
+        {
+            Troubles = new(condition == "outvoted", condition == "needed", condition == "unsaved" ? "The disk is full." : null),
+        };
+        return new MemberPicture(name, "", "", $"{state}", 1, 0, state == MemberState.Alive && condition != "silent" ? status : null)
+        {
+            IsSilent = condition == "silent",
+            IsOwner = condition is not ("dead" or "left"),
+        };
+    }
+}
