@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.StackExchangeRedis;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Redis.Tests;
 
@@ -82,5 +83,22 @@ internal sealed class ExpirationTests
             clock.Advance(8);
             Assert.That(await client.AskAsync("GET", "session"), Is.EqualTo(reply));
         }
+    }
+
+    [TestCase("PTTL", 40)]
+    [TestCase("TYPE", 40)]
+    [TestCase("GET", 100)]
+    public async Task SlidingExpiration_InATransaction_IsRenewedOnlyByAUse(string command, int secondsLeft)
+    {
+        var clock = new StoppedClock();
+        await using var nodes = await RedisNodes.StartAsync(1, register: clock.Register);
+        using var client = await nodes.ConnectAsync();
+        var cache = nodes.Hosts[0].Services.GetRequiredService<IDistributedCache>();
+        await cache.SetAsync("{k}a", [1], new() { SlidingExpiration = TimeSpan.FromSeconds(100) });
+        clock.Advance(60);
+
+        await client.ExecAsync("TYPE {k}a", $"{command} {{k}}a", "INCR {k}b");
+
+        Assert.That(await client.AskAsync("TTL", "{k}a"), Is.EqualTo($":{secondsLeft}"));
     }
 }

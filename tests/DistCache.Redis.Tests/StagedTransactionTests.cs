@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Redis.Tests;
@@ -106,20 +105,5 @@ internal sealed class StagedTransactionTests(int count)
         Assert.That(await _client.ExecAsync("SET {k}a 2"), Is.EqualTo("*-1"));
         await _client.ExpectAsync("WATCH {k}a", "+OK");
         Assert.That(await _client.ExecAsync("DEL {k}a", "SET {k}a 2"), Is.EqualTo("*[:0, +OK]"));
-    }
-
-    [Test]
-    public async Task SlidingExpiration_InATransaction_IsRenewedOnlyByAUse([Values("PTTL", "TYPE", "GET")] string command)
-    {
-        var cache = _nodes.Hosts[0].Services.GetRequiredService<IDistributedCache>();
-        await cache.SetAsync("{k}a", [1], new() { SlidingExpiration = TimeSpan.FromHours(1) });
-        await Wait.UntilAsync(async () => await LeftAsync() < 3_599_000);
-        var before = await LeftAsync();
-
-        await _client.ExecAsync("TYPE {k}a", $"{command} {{k}}a", "INCR {k}b");
-
-        Assert.That(await LeftAsync() > before, Is.EqualTo(command == "GET"));
-
-        async Task<int> LeftAsync() => int.Parse((await _client.AskAsync("PTTL", "{k}a"))[1..], null);
     }
 }

@@ -8,7 +8,7 @@ namespace DistCache.Redis.Tests;
 [Platform("Linux,MacOsX")]
 internal sealed class NewOwnerTests
 {
-    private static readonly TimeSpan ShortTimeout = TimeSpan.FromMilliseconds(400);
+    private static readonly TimeSpan ShortTimeout = TimeSpan.FromSeconds(2);
 
     [TestCase("INCR #", ":1")]
     [TestCase("RPUSH # x", ":1")]
@@ -34,7 +34,7 @@ internal sealed class NewOwnerTests
 
         third.Pause();
         client.Send(command.Replace("#", key, StringComparison.Ordinal).Split(' '));
-        await Task.Delay(2 * ShortTimeout);
+        await Task.Delay(1.2 * ShortTimeout);
         third.Continue();
 
         Assert.That(await client.ReadAsync(), Is.EqualTo(reply));

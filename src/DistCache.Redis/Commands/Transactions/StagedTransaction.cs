@@ -50,7 +50,7 @@ internal sealed class StagedTransaction(CommandCall exec, Transaction transactio
         }
     }
 
-    /// <summary>The command can neither be staged nor wait: it works on all entries or scripts, or changes how later commands answer.</summary>
+    /// <summary>The command can neither be staged nor wait: it works on all entries or scripts, or changes later replies.</summary>
     private static bool NeedsItsPlace(Command command, ReadOnlyMemory<byte>[] arguments) =>
         command.IsExclusive
         || command.Name is "keys" or "scan" or "randomkey" or "dbsize" or "flushdb" or "flushall" or "hello"
@@ -89,7 +89,7 @@ internal sealed class StagedTransaction(CommandCall exec, Transaction transactio
 
         return store is { Failure: { } failure } && !transaction.IsReadOnly
             ? throw new RedisException($"ERR nothing was changed, because a command of the transaction failed: {failure.Message}")
-            : new(store, () => FinishAsync(steps));
+            : new(store, () => FinishAsync(steps, target.Memory));
     }
 
     private static async ValueTask<Step> StageAsync(CommandCall call, StagingStore store)
@@ -106,8 +106,10 @@ internal sealed class StagedTransaction(CommandCall exec, Transaction transactio
         return step;
     }
 
-    private static async ValueTask<Reply> FinishAsync(List<Step> steps)
+    private static async ValueTask<Reply> FinishAsync(List<Step> steps, CommandMemory memory)
     {
+        // Even if the commit has stored nothing, a lack of memory must not repeat the transaction once it has published.
+        memory.BeginWrite();
         var replies = new Reply[steps.Count];
         foreach (var (index, step) in steps.Index())
         {

@@ -3,9 +3,9 @@ using DistCache.Redis.Protocol;
 namespace DistCache.Redis.Commands;
 
 /// <summary>
-/// Transactions. One that only reads, or whose keys share a slot, is a <see cref="StagedTransaction"/>. Any other runs its commands one after
-/// another under the <see cref="SlotLocks"/> of its keys, so that a plain write in between cannot make it fail halfway. Its first write to a
-/// watched key happens only if no other client has written the key.
+/// Transactions. One that only reads, or whose keys share a slot, is a <see cref="StagedTransaction"/>. Any other runs its commands one
+/// after another under the <see cref="SlotLocks"/> of its keys, so that a plain write in between cannot make it fail halfway. Its first
+/// write to a watched key happens only if no other client has written the key.
 /// </summary>
 internal static class TransactionCommands
 {

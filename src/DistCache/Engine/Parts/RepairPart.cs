@@ -88,6 +88,9 @@ internal sealed class RepairPart
 
     public SafeShutdownCheck ShutdownCheck { get; }
 
+    /// <inheritdoc cref="SafeShutdownCheck.IsSafeAsFarAsKnown"/>
+    public bool IsSafeToStopAsFarAsKnown => ShutdownCheck.IsSafeAsFarAsKnown;
+
     public void AddRoutes(RequestRouter router, RequestGuards guards)
     {
         router.Add<SlotInventoryRequest>(ListSlots, guards.WarmStartIsFinished);

@@ -9,7 +9,7 @@ internal sealed class TroubleReader(LockPart locks, RepairPart repair, RestartPa
     public NodeTroubles Read() =>
         new(
             locks.Majority.Describe() is { LacksMajority: true, Voters.Length: > 0 },
-            !repair.ShutdownCheck.IsSafeAsFarAsKnown,
+            !repair.IsSafeToStopAsFarAsKnown,
             restart.DiskLog?.Problem is { } problem
                 ? $"Entries are not written to Persistence.Folder: {problem}."
                 : restart.FindWaitForFiles()
