@@ -163,6 +163,7 @@ internal sealed class AtomicRun(RedisStore target, IEnumerable<ReadOnlyMemory<by
                 return Reply.Null;
             }
 
+            var precedesLocks = _attempt is not null;
             var attempt = _attempt ??= await StageAsync().ConfigureAwait(false);
             if (!Keys.Select(SlotLocks.SlotOf).ToHashSet().IsSupersetOf(attempt.Store.Keys.Select(SlotLocks.SlotOf)))
             {
@@ -171,7 +172,7 @@ internal sealed class AtomicRun(RedisStore target, IEnumerable<ReadOnlyMemory<by
             }
 
             _attempt = null;
-            switch (await CommitAsync(attempt.Store).ConfigureAwait(false))
+            switch (await CommitAsync(attempt.Store, precedesLocks).ConfigureAwait(false))
             {
                 case CommitOutcome.Stored:
                     _progress = Progress.Committed;
@@ -192,13 +193,13 @@ internal sealed class AtomicRun(RedisStore target, IEnumerable<ReadOnlyMemory<by
         return stage();
     }
 
-    private async ValueTask<CommitOutcome> CommitAsync(StagingStore staged)
+    private async ValueTask<CommitOutcome> CommitAsync(StagingStore staged, bool precedesLocks)
     {
         using var beforePops = staged.Keys.Count > 1 ? (target as NodeStore)?.Shared.Pops.EnterCommit(staged.Keys) : null;
         var commit = new StagedCommit(staged, target);
         var outcome = await commit.CommitTogetherAsync(isRetry: _losses > 0).ConfigureAwait(false);
         return outcome == CommitOutcome.Unsupported && (MayWriteKeyByKey || !staged.HasWrites)
-            ? await commit.CommitKeyByKeyAsync().ConfigureAwait(false)
+            ? await commit.CommitKeyByKeyAsync(precedesLocks).ConfigureAwait(false)
             : outcome;
     }
 

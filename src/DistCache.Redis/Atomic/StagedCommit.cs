@@ -85,7 +85,8 @@ internal sealed class StagedCommit(StagingStore store, RedisStore target)
     }
 
     /// <summary>Stores the writes one after another. A conflict is reported only while nothing is stored.</summary>
-    public async ValueTask<CommitOutcome> CommitKeyByKeyAsync()
+    /// <param name="precedesLocks">The attempt was made before its locks were taken, so even a single read must be checked.</param>
+    public async ValueTask<CommitOutcome> CommitKeyByKeyAsync(bool precedesLocks = false)
     {
         // A move writes its target first, so that a failure between the two keys loses nothing.
         StagedKey[] writes = [.. store.Staged.Where(static staged => staged.NeedsWrite).OrderBy(static staged => staged.FirstWrite)];
@@ -98,7 +99,7 @@ internal sealed class StagedCommit(StagingStore store, RedisStore target)
         var first = writes.FirstOrDefault();
         if (
             store.IsOutdated
-            || (store.Keys.Count > 1 && !await AreUnchangedAsync(staged => staged != first).ConfigureAwait(false))
+            || ((store.Keys.Count > 1 || precedesLocks) && !await AreUnchangedAsync(staged => staged != first).ConfigureAwait(false))
             || (first is not null && !await TryStoreAsync(first).ConfigureAwait(false))
         )
         {

@@ -22,6 +22,19 @@ public sealed class CommitScenarios
         Assert.That((port.Await(reply), port.Ask("GET {k}a", "GET {k}b")), Is.EqualTo(("7,-1,1", "-1|1")));
     }
 
+    /// <summary>The transaction outlasts all attempts without a lock, so the script ends up waiting for the lock.</summary>
+    [Test]
+    public void ScriptThatReadsOneKey_InTheMiddleOfALongTransaction_SeesOnlyItsEnd()
+    {
+        using var port = new PortCluster();
+        var middle = string.Join("; ", Enumerable.Repeat("INCR other", 100));
+        port.Simulation.Observe(PortCluster.RunUnderLocksAsync(port.Caller, $"INCR {{k}}a; {middle}; INCR {{k}}a"));
+        port.Simulation.Run(TimeSpan.FromMilliseconds(30));
+        Assert.That(port.Ask("GET {k}a"), Is.EqualTo("1"), "A plain read sees the middle.");
+
+        Assert.That(port.Await(PortCluster.RunStagedAsync(port.Leader, "GET {k}a")), Is.EqualTo("2"));
+    }
+
     [Test]
     public void Commits_InOppositeOrdersAndDeliveredTwice_AreEachAppliedOnce()
     {
