@@ -48,18 +48,34 @@ internal sealed class InstrumentedCache(
     {
         key = FullKey(key);
         using var operation = _observer.Observe(Operation.Get, key);
-        var value = await inner.PeekAsync(key).ConfigureAwait(false);
-        operation?.Found(value);
-        return value;
+        try
+        {
+            var value = await inner.PeekAsync(key).ConfigureAwait(false);
+            operation?.Found(value);
+            return value;
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
     }
 
     public byte[]? Get(string key)
     {
         key = FullKey(key);
         using var operation = _observer.Observe(Operation.Get, key);
-        var value = Enter(isWrite: false)?.Get(key);
-        operation?.Found(value);
-        return value;
+        try
+        {
+            var value = Enter(isWrite: false)?.Get(key);
+            operation?.Found(value);
+            return value;
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
     }
 
     public Task<byte[]?> GetAsync(string key, CancellationToken token = default) =>
@@ -69,9 +85,17 @@ internal sealed class InstrumentedCache(
     {
         key = FullKey(key);
         using var operation = _observer.Observe(Operation.Get, key);
-        var isHit = Enter(isWrite: false)?.TryGet(key, destination) == true;
-        operation?.Found(isHit);
-        return isHit;
+        try
+        {
+            var isHit = Enter(isWrite: false)?.TryGet(key, destination) == true;
+            operation?.Found(isHit);
+            return isHit;
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
     }
 
     public ValueTask<bool> TryGetAsync(string key, IBufferWriter<byte> destination, CancellationToken token = default) =>
@@ -94,7 +118,13 @@ internal sealed class InstrumentedCache(
         }
         catch (DistCacheUnavailableException exception) when (ignored is not null)
         {
+            operation?.Failed(exception);
             ignored.Add(exception);
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
         }
     }
 
@@ -125,7 +155,13 @@ internal sealed class InstrumentedCache(
         }
         catch (DistCacheUnavailableException exception) when (ignored is not null)
         {
+            operation?.Failed(exception);
             ignored.Add(exception);
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
         }
     }
 
@@ -136,8 +172,16 @@ internal sealed class InstrumentedCache(
     {
         key = FullKey(key);
         using var operation = _observer.Observe(Operation.Remove, key);
-        Enter(isWrite: true)!.Remove(key);
-        operation?.Succeeded();
+        try
+        {
+            Enter(isWrite: true)!.Remove(key);
+            operation?.Succeeded();
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
     }
 
     public Task RemoveAsync(string key, CancellationToken token = default) =>
@@ -182,21 +226,37 @@ internal sealed class InstrumentedCache(
     private async Task<byte[]?> ObserveGetAsync(string key, CancellationToken token)
     {
         using var operation = _observer.Observe(Operation.Get, key);
-        var value = await EnterAsync(isWrite: false, token).ConfigureAwait(false) is { } cache
-            ? await cache.GetAsync(key, token).ConfigureAwait(false)
-            : null;
-        operation?.Found(value);
-        return value;
+        try
+        {
+            var value = await EnterAsync(isWrite: false, token).ConfigureAwait(false) is { } cache
+                ? await cache.GetAsync(key, token).ConfigureAwait(false)
+                : null;
+            operation?.Found(value);
+            return value;
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
     }
 
     private async ValueTask<bool> ObserveTryGetAsync(string key, IBufferWriter<byte> destination, CancellationToken token)
     {
         using var operation = _observer.Observe(Operation.Get, key);
-        var isHit =
-            await EnterAsync(isWrite: false, token).ConfigureAwait(false) is { } cache
-            && await cache.TryGetAsync(key, destination, token).ConfigureAwait(false);
-        operation?.Found(isHit);
-        return isHit;
+        try
+        {
+            var isHit =
+                await EnterAsync(isWrite: false, token).ConfigureAwait(false) is { } cache
+                && await cache.TryGetAsync(key, destination, token).ConfigureAwait(false);
+            operation?.Found(isHit);
+            return isHit;
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
     }
 
     private async ValueTask ObserveSetAsync(
@@ -215,7 +275,13 @@ internal sealed class InstrumentedCache(
         }
         catch (DistCacheUnavailableException exception) when (ignored is not null)
         {
+            operation?.Failed(exception);
             ignored.Add(exception);
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
         }
     }
 
@@ -233,15 +299,29 @@ internal sealed class InstrumentedCache(
         }
         catch (DistCacheUnavailableException exception) when (ignored is not null)
         {
+            operation?.Failed(exception);
             ignored.Add(exception);
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
         }
     }
 
     private async Task ObserveRemoveAsync(string key, CancellationToken token)
     {
         using var operation = _observer.Observe(Operation.Remove, key);
-        var cache = await EnterAsync(isWrite: true, token).ConfigureAwait(false);
-        await cache!.RemoveAsync(key, token).ConfigureAwait(false);
-        operation?.Succeeded();
+        try
+        {
+            var cache = await EnterAsync(isWrite: true, token).ConfigureAwait(false);
+            await cache!.RemoveAsync(key, token).ConfigureAwait(false);
+            operation?.Succeeded();
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
     }
 }

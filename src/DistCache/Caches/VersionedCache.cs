@@ -80,15 +80,23 @@ internal sealed class VersionedCache(
         }
 
         using var operation = _observer.Observe(Operation.Get, bytes);
-        var read = await _entries.ReadAsync(bytes, mode, cancellationToken).ConfigureAwait(false);
-        var item = ItemOf(read);
-        if (read.Verdict == ReadVerdict.Unknown && mode.IsForChange)
+        try
         {
-            item = await ConfirmMissAsync(key, bytes, cancellationToken).ConfigureAwait(false);
-        }
+            var read = await _entries.ReadAsync(bytes, mode, cancellationToken).ConfigureAwait(false);
+            var item = ItemOf(read);
+            if (read.Verdict == ReadVerdict.Unknown && mode.IsForChange)
+            {
+                item = await ConfirmMissAsync(key, bytes, cancellationToken).ConfigureAwait(false);
+            }
 
-        operation?.Found(item is not null);
-        return item;
+            operation?.Found(item is not null);
+            return item;
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
     }
 
     public async ValueTask<CacheVersion> SetAsync(
@@ -115,10 +123,18 @@ internal sealed class VersionedCache(
     {
         var bytes = Encode(key);
         using var operation = _observer.Observe(Operation.Get, bytes);
-        var read = await _entries.ReadAsync(bytes, ReadMode.Get with { WithValue = false }, cancellationToken).ConfigureAwait(false);
-        _entries.ReadFailures.Apply(read.Failure);
-        operation?.Found(read.IsHit);
-        return read.IsHit ? read.Version : default;
+        try
+        {
+            var read = await _entries.ReadAsync(bytes, ReadMode.Get with { WithValue = false }, cancellationToken).ConfigureAwait(false);
+            _entries.ReadFailures.Apply(read.Failure);
+            operation?.Found(read.IsHit);
+            return read.IsHit ? read.Version : default;
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
     }
 
     public ValueTask<CacheVersion?> TrySetAsync(
@@ -248,32 +264,40 @@ internal sealed class VersionedCache(
     {
         var bytes = Encode(prefix);
         using var operation = _observer.Observe(Operation.Clear);
-        await startGate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
-        if (data.Changes.FindOutdatedMember() is not null)
+        try
         {
-            throw FailureOf(Operation.Clear, new ChangeReply(ChangeOutcome.NotUpgraded, 0), valueLength: 0);
-        }
+            await startGate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+            if (data.Changes.FindOutdatedMember() is not null)
+            {
+                throw FailureOf(Operation.Clear, new ChangeReply(ChangeOutcome.NotUpgraded, 0), valueLength: 0);
+            }
 
-        if (data.Changes.LacksServers)
+            if (data.Changes.LacksServers)
+            {
+                throw FailureOf(Operation.Clear, new ChangeReply(ChangeOutcome.Refused, 0), valueLength: 0);
+            }
+
+            var silent = await data.Cleaner.ClearAsync(bytes, cancellationToken).ConfigureAwait(false);
+            if (data.RefusesWrites)
+            {
+                throw new DistCacheUnavailableException("The entries were cleared only in this process: this node has stopped.");
+            }
+
+            if (silent.Count > 0)
+            {
+                throw new DistCacheUnavailableException(
+                    $"The clear was not confirmed by {string.Join(", ", silent.Select(static member => member.Name))}, "
+                        + $"which may show removed entries until it hears of it."
+                );
+            }
+
+            operation?.Succeeded();
+        }
+        catch (Exception exception) when (operation is not null)
         {
-            throw FailureOf(Operation.Clear, new ChangeReply(ChangeOutcome.Refused, 0), valueLength: 0);
+            operation.Failed(exception);
+            throw;
         }
-
-        var silent = await data.Cleaner.ClearAsync(bytes, cancellationToken).ConfigureAwait(false);
-        if (data.RefusesWrites)
-        {
-            throw new DistCacheUnavailableException("The entries were cleared only in this process: this node has stopped.");
-        }
-
-        if (silent.Count > 0)
-        {
-            throw new DistCacheUnavailableException(
-                $"The clear was not confirmed by {string.Join(", ", silent.Select(static member => member.Name))}, "
-                    + $"which may show removed entries until it hears of it."
-            );
-        }
-
-        operation?.Succeeded();
     }
 
     /// <summary>
@@ -384,21 +408,29 @@ internal sealed class VersionedCache(
     )
     {
         using var operation = _observer.Observe(name, request.Key.Span);
-        var reservation = RetryReservation.Current;
-        if (reservation is not null && request is CompareAndSetRequest { Condition: not ChangeCondition.Always } set)
+        try
         {
-            request = set with { ReservesRetry = true };
-        }
+            var reservation = RetryReservation.Current;
+            if (reservation is not null && request is CompareAndSetRequest { Condition: not ChangeCondition.Always } set)
+            {
+                request = set with { ReservesRetry = true };
+            }
 
-        var reply = await _entries.ChangeAsync(request, ChangeMode.Default, cancellationToken).ConfigureAwait(false);
-        reservation?.IsQueued = reply.IsQueued;
-        if (reply.Outcome is not (ChangeOutcome.Changed or ChangeOutcome.NotExpected))
+            var reply = await _entries.ChangeAsync(request, ChangeMode.Default, cancellationToken).ConfigureAwait(false);
+            reservation?.IsQueued = reply.IsQueued;
+            if (reply.Outcome is not (ChangeOutcome.Changed or ChangeOutcome.NotExpected))
+            {
+                throw FailureOf(name.Replace('_', ' '), reply, valueLength);
+            }
+
+            operation?.Succeeded();
+            return reply;
+        }
+        catch (Exception exception) when (operation is not null)
         {
-            throw FailureOf(name.Replace('_', ' '), reply, valueLength);
+            operation.Failed(exception);
+            throw;
         }
-
-        operation?.Succeeded();
-        return reply;
     }
 
     private Exception FailureOf(string operation, ChangeReply reply, long valueLength) =>

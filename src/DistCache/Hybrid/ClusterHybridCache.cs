@@ -168,7 +168,7 @@ internal sealed class ClusterHybridCache : HybridCache
 
         try
         {
-            await _store.Tags.RemoveAsync(hashes, cancellationToken).ConfigureAwait(false);
+            await _store.RemoveTagsAsync(hashes, cancellationToken).ConfigureAwait(false);
         }
         catch (TaskCanceledException) when (cancellationToken.IsCancellationRequested)
         {
@@ -214,6 +214,7 @@ internal sealed class ClusterHybridCache : HybridCache
         if (Operation.IsObserved)
         {
             using var operation = _store.Observer.Observe(Operation.Get, kept.Key, _scope.Prefix);
+            Tracing.AnsweredFrom(AnswerTier.L1);
             operation?.Found(true);
         }
 

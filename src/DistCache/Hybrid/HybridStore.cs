@@ -113,6 +113,7 @@ internal sealed class HybridStore(
             var read = await entries.ReadAsync(key, ReadMode.Get, cancellationToken).ConfigureAwait(false);
             if (read.Status == ReadStatus.NotStarted || (read.Status == ReadStatus.Unanswered && !entries.ReadFailures.CountsAsMiss))
             {
+                operation?.Failed(Operation.Unanswered);
                 return (false, null);
             }
 
@@ -125,10 +126,16 @@ internal sealed class HybridStore(
             operation?.Found(entry is { HasObject: true });
             return (true, entry);
         }
-        catch (Exception) when (!cancellationToken.IsCancellationRequested)
+        catch (Exception exception) when (!cancellationToken.IsCancellationRequested)
         {
             // For example, the node is disposed. The caller goes on without the cluster.
+            operation?.Failed(exception);
             return (false, null);
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
         }
     }
 
@@ -243,6 +250,22 @@ internal sealed class HybridStore(
     }
 
     public Task RemoveAsync(string key, CancellationToken cancellationToken) => plain.RemoveAsync(key, cancellationToken);
+
+    /// <summary>Removes tags on all members.</summary>
+    public async Task RemoveTagsAsync(ulong[] tags, CancellationToken cancellationToken)
+    {
+        using var operation = Operation.BeginTraced(Operation.RemoveByTag);
+        try
+        {
+            await Tags.RemoveAsync(tags, cancellationToken).ConfigureAwait(false);
+            operation?.Succeeded();
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
+    }
 
     /// <summary>The number of a tag, which differs between the caches of a node.</summary>
     public static ulong TagOf(string scope, string tag)

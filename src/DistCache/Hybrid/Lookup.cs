@@ -63,35 +63,47 @@ internal sealed class Lookup<T>(
             // The call counts as one get, which is a hit only if the caller gets an object without waiting for a factory.
             using (var operation = isFirst ? _store.Observer.Observe(Operation.Get, entryKey) : null)
             {
-                (isKnown, held) = reads
-                    ? await _store.TryReadAsync(entryKey, isRecorded: !isFirst, cancellationToken).ConfigureAwait(false)
-                    : default;
-                if (
-                    kept is { IsLocalOnly: true }
-                    && settings.ReadsCluster
-                    && isKnown
-                    && held is null
-                    && await _store.HasRemovalSinceAsync(entryKey, kept.StartedAt, cancellationToken).ConfigureAwait(false)
-                )
+                try
                 {
-                    _store.Objects.Remove(kept);
-                    (kept, before) = (null, null);
-                }
+                    (isKnown, held) = reads
+                        ? await _store.TryReadAsync(entryKey, isRecorded: !isFirst, cancellationToken).ConfigureAwait(false)
+                        : default;
+                    if (
+                        kept is { IsLocalOnly: true }
+                        && settings.ReadsCluster
+                        && isKnown
+                        && held is null
+                        && await _store.HasRemovalSinceAsync(entryKey, kept.StartedAt, cancellationToken).ConfigureAwait(false)
+                    )
+                    {
+                        _store.Objects.Remove(kept);
+                        (kept, before) = (null, null);
+                    }
 
-                if (!reads && kept is not null)
-                {
-                    await _store.Tags.LearnRemovalsAsync(cancellationToken).ConfigureAwait(false);
-                }
+                    if (!reads && kept is not null)
+                    {
+                        await _store.Tags.LearnRemovalsAsync(cancellationToken).ConfigureAwait(false);
+                    }
 
-                var isHit = TryFind(kept, before, held is { } entry && scope.IsFresh(entry) ? entry : null, out var found);
-                if (isHit || isKnown || !reads)
-                {
-                    operation?.Found(isHit);
-                }
+                    var isHit = TryFind(kept, before, held is { } entry && scope.IsFresh(entry) ? entry : null, out var found);
+                    if (isHit || isKnown || !reads)
+                    {
+                        operation?.Found(isHit);
+                    }
+                    else
+                    {
+                        operation?.Failed(Operation.Unanswered);
+                    }
 
-                if (isHit || !settings.RunsFactory)
+                    if (isHit || !settings.RunsFactory)
+                    {
+                        return found!;
+                    }
+                }
+                catch (Exception exception) when (operation is not null)
                 {
-                    return found!;
+                    operation.Failed(exception);
+                    throw;
                 }
             }
 
@@ -116,7 +128,15 @@ internal sealed class Lookup<T>(
     {
         // The entry is read again when it is time to refresh it.
         var trust = fresh is { } known ? known.FreshFor - (_store.Options.RefreshAhead ? LastPart * known.Lifetime : 0) : 0;
-        if (!TryUseKept(kept, fresh, trust, out value))
+        if (TryUseKept(kept, fresh, trust, out value))
+        {
+            // If the entry was read to confirm the object, the trace names the tier of that read, which has taken the time.
+            if (fresh is null)
+            {
+                Tracing.AnsweredFrom(AnswerTier.L1);
+            }
+        }
+        else
         {
             if (!settings.ReadsCluster || fresh is not { } entry || !FactoryRequest<T>.TryRead(scope, serializer, entry, out value))
             {

@@ -421,13 +421,25 @@ internal sealed class LockCalls(
     private async Task<ChangeReply> ObserveAsync(string name, ReadOnlyMemory<byte> key, Func<Task<ChangeReply>> change)
     {
         using var operation = observer.Observe(name, key.Span);
-        var reply = await change().ConfigureAwait(false);
-        if (IsAnswer(reply))
+        try
         {
-            operation?.Succeeded();
-        }
+            var reply = await change().ConfigureAwait(false);
+            if (IsAnswer(reply))
+            {
+                operation?.Succeeded();
+            }
+            else
+            {
+                operation?.Failed(reply.Outcome.ToString());
+            }
 
-        return reply;
+            return reply;
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
     }
 
     /// <summary>One request for a lock. The lease counts from its start.</summary>

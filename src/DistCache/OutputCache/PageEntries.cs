@@ -41,21 +41,29 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
     public async ValueTask<ReadOnlySequence<byte>?> ReadAsync(string name, CacheUse use, CancellationToken cancellationToken)
     {
         using var operation = (hybrid.Observer with { Use = use }).Observe(Operation.Get, name);
-        await hybrid.Tags.LearnRemovalsAsync(cancellationToken).ConfigureAwait(false);
-        var value = await read(name, cancellationToken).ConfigureAwait(false);
-        if (OutputCacheHeader.TryRead(value) is not { } header || hybrid.IsRemoved(header.StartedAt, header.Tags.Span, Everything))
+        try
         {
-            operation?.Found(false);
-            return null;
-        }
+            await hybrid.Tags.LearnRemovalsAsync(cancellationToken).ConfigureAwait(false);
+            var value = await read(name, cancellationToken).ConfigureAwait(false);
+            if (OutputCacheHeader.TryRead(value) is not { } header || hybrid.IsRemoved(header.StartedAt, header.Tags.Span, Everything))
+            {
+                operation?.Found(false);
+                return null;
+            }
 
-        var first = value.AsMemory(header.Length);
-        var page =
-            header.FurtherParts == 0
-                ? new ReadOnlySequence<byte>(first)
-                : await ReadPartsAsync(name, header, first, cancellationToken).ConfigureAwait(false);
-        operation?.Found(page is not null);
-        return page;
+            var first = value.AsMemory(header.Length);
+            var page =
+                header.FurtherParts == 0
+                    ? new ReadOnlySequence<byte>(first)
+                    : await ReadPartsAsync(name, header, first, cancellationToken).ConfigureAwait(false);
+            operation?.Found(page is not null);
+            return page;
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
     }
 
     /// <summary>Stores a value. Returns false if it is already invalid, because one of its tags was removed after its start time.</summary>
@@ -90,7 +98,7 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
     }
 
     public Task RemoveTagAsync(string tag) =>
-        hybrid.Tags.RemoveAsync([HybridStore.TagOf(KeySpaces.OutputPage.Text, tag)], CancellationToken.None);
+        hybrid.RemoveTagsAsync([HybridStore.TagOf(KeySpaces.OutputPage.Text, tag)], CancellationToken.None);
 
     /// <summary>The key of an entry is UTF-8, which has no form for half of a surrogate pair.</summary>
     private static bool IsWellFormed(string key) =>

@@ -31,6 +31,7 @@ public sealed class MetricsTests
     public void Instruments_AreThoseOfThePage()
     {
         var page = File.ReadAllLines(Path.Combine(Repository.Root, "docs", "metrics.md"))
+            .TakeWhile(static line => line != "## Traces")
             .Where(static line => line.StartsWith("| `distcache.", StringComparison.Ordinal));
         var rows = page.Select(static line => line.Split('|')[1].Split('`').Where(static (_, i) => i % 2 == 1).ToArray()).ToArray();
         var documented = rows.SelectMany(static names =>

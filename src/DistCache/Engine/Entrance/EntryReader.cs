@@ -136,11 +136,13 @@ internal sealed class EntryReader(
         if (reads.CanReadLocally(key, out slot))
         {
             responder.ReadLocal(key, [], renew: true, out _, out _);
+            Tracing.AnsweredFrom(AnswerTier.Memory);
             return true;
         }
 
         if (LookAtReplica(key, slot, isUse: true, [], out _, out _, out _) != LookupOutcome.Miss)
         {
+            Tracing.AnsweredFrom(AnswerTier.Replica);
             return true;
         }
 
@@ -151,6 +153,7 @@ internal sealed class EntryReader(
 
         accesses.UsedNearCopy(key, info);
         nearCopies.CountHit(ticket);
+        Tracing.AnsweredFrom(AnswerTier.Near);
         return true;
     }
 
@@ -268,19 +271,26 @@ internal sealed class EntryReader(
         ticket = default;
         if (isOwn)
         {
+            // If the value is on disk, the read goes on in ReadCoordinator, which corrects the tier.
+            Tracing.AnsweredFrom(AnswerTier.Memory);
             return responder.ReadLocal(key, destination, isUse, out info, out length);
         }
 
         var outcome = LookAtReplica(key, slot, isUse, destination, out info, out length, out ticket);
         if (outcome != LookupOutcome.Miss)
         {
+            Tracing.AnsweredFrom(AnswerTier.Replica);
             return outcome;
         }
 
         outcome = nearCopies.Read(key, slot, isUse, destination, out info, out length, out ticket);
-        if (isUse && outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
+        if (outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
         {
-            accesses.UsedNearCopy(key, info);
+            Tracing.AnsweredFrom(AnswerTier.Near);
+            if (isUse)
+            {
+                accesses.UsedNearCopy(key, info);
+            }
         }
 
         if (outcome == LookupOutcome.Hit)

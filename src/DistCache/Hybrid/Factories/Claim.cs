@@ -1,3 +1,4 @@
+using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
@@ -132,7 +133,31 @@ internal sealed class Claim
     }
 
     /// <summary>Stores the object, unless the claim is lost.</summary>
-    public ValueTask<bool> StoreAsync(ReadOnlyMemory<byte> value, long milliseconds) => TryReplaceAsync(value, milliseconds);
+    public async ValueTask<bool> StoreAsync(ReadOnlyMemory<byte> value, long milliseconds)
+    {
+        using var operation = Operation.BeginTraced(Operation.Set);
+        try
+        {
+            var outcome = await ReplaceAsync(value, milliseconds).ConfigureAwait(false);
+            switch (outcome)
+            {
+                case ChangeOutcome.Changed:
+                    operation?.Succeeded();
+                    return true;
+                case ChangeOutcome.NotExpected:
+                    operation?.Superseded();
+                    return false;
+                default:
+                    operation?.Failed(outcome.ToString());
+                    return false;
+            }
+        }
+        catch (Exception exception) when (operation is not null)
+        {
+            operation.Failed(exception);
+            throw;
+        }
+    }
 
     /// <summary>
     /// Releases the claim without storing a new object. An old object counts as fresh for up to one more lease, which delays the next
@@ -185,7 +210,10 @@ internal sealed class Claim
         return ((old with { Claim = number, Claimant = claimant, Staleness = staleness }).ToBytes(), remaining);
     }
 
-    private async ValueTask<bool> TryReplaceAsync(ReadOnlyMemory<byte>? value, long milliseconds)
+    private async ValueTask<bool> TryReplaceAsync(ReadOnlyMemory<byte>? value, long milliseconds) =>
+        await ReplaceAsync(value, milliseconds).ConfigureAwait(false) == ChangeOutcome.Changed;
+
+    private async ValueTask<ChangeOutcome> ReplaceAsync(ReadOnlyMemory<byte>? value, long milliseconds)
     {
         for (var attempt = 1; ; attempt++)
         {
@@ -193,7 +221,7 @@ internal sealed class Claim
             if (reply.Outcome == ChangeOutcome.Changed)
             {
                 _version = reply.Version;
-                return true;
+                return reply.Outcome;
             }
 
             if (
@@ -202,7 +230,7 @@ internal sealed class Claim
                 || !await TryFindAsync().ConfigureAwait(false)
             )
             {
-                return false;
+                return reply.Outcome;
             }
         }
     }

@@ -98,6 +98,9 @@ internal sealed record ReadReply(
     /// <summary>This node has answered without its owner lease. Not sent to other nodes, which see only the role.</summary>
     public bool LacksLease { get; init; }
 
+    /// <summary>This node has read the value from its disk tier. Not sent to other nodes.</summary>
+    public bool IsFromDisk { get; init; }
+
     /// <inheritdoc cref="Expiration.EndsAt"/>
     public long EndsAt { get; init; }
 

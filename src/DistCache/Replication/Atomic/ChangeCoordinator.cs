@@ -1,3 +1,4 @@
+using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Near;
@@ -302,6 +303,7 @@ internal sealed class ChangeCoordinator(
         TimeSpan left
     )
     {
+        Tracing.WriteSentTo(routing.IsSelf(target) ? null : target.Address);
         if (!routing.IsSelf(target))
         {
             return await peerClient.SendAsync(target, patch ?? request, routing, left, CancellationToken.None).ConfigureAwait(false);

@@ -1,3 +1,4 @@
+using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Guarding;
 using DistCache.Membership;
@@ -49,6 +50,7 @@ internal sealed class QuorumRead(
 
     private long _startedAt = pending.StartedAt;
     private ReadReply? _best;
+    private PeerAddress _bestSender;
     private MissProof _proof;
     private bool _hasRestarted;
     private bool _hasOwnAnswerWithoutLease;
@@ -93,6 +95,7 @@ internal sealed class QuorumRead(
                 var delay = AgreementDelays.DelayAfter(retries);
                 if (best is not null || !(_doSlotMapsDiffer || _wasMissUnproven) || delay > TimeLeft * 0.75)
                 {
+                    Trace(best);
                     return best;
                 }
 
@@ -110,6 +113,26 @@ internal sealed class QuorumRead(
     /// <summary>Whether this first reply settles the read. If it does, it must not be released.</summary>
     public static bool IsSettledBy(PeerReply reply, ulong slotMapHash, ReplicationOptions options) =>
         options.ReadFrom != ReadFrom.Majority && reply is ReadReply { Role: SlotRole.Primary } read && Counts(read, slotMapHash);
+
+    /// <summary>Notes in the caller's trace that this node has answered, unless there is no answer.</summary>
+    public static void TraceOwnAnswer(ReadReply? reply) =>
+        Tracing.AnsweredFrom(
+            reply is null ? null
+            : reply.IsFromDisk ? AnswerTier.Disk
+            : AnswerTier.Memory
+        );
+
+    private void Trace(ReadReply? best)
+    {
+        if (best is null || _bestSender == routing.View.Self.Address)
+        {
+            TraceOwnAnswer(best);
+        }
+        else
+        {
+            Tracing.AnsweredBy(_bestSender);
+        }
+    }
 
     /// <summary>A hit counts whatever slot map its sender uses; a miss counts only under the same slot map.</summary>
     private static bool Counts(ReadReply reply, ulong slotMapHash) =>
@@ -355,6 +378,7 @@ internal sealed class QuorumRead(
                     _heard.Add((owner, read.Version));
                 }
 
+                _bestSender = _best is null || Beats(read, _best) ? sender : _bestSender;
                 _best = _best is null ? read : Better(_best, read);
                 break;
         }
@@ -445,13 +469,15 @@ internal sealed class QuorumRead(
     /// Prefers, in this order: an answer with a version; the higher version; the stronger role; a hit over a tombstone of the same version.
     /// Such a tombstone is a copy that has expired because its node did not hear of later uses.
     /// </summary>
+    private static bool Beats(ReadReply other, ReadReply best) =>
+        other.Version != best.Version ? other.Version > best.Version
+        : other.Role != best.Role ? other.Role > best.Role
+        : other.Outcome == ReadOutcome.Hit;
+
+    /// <summary>Returns the better answer, and releases the other answer.</summary>
     private static ReadReply Better(ReadReply best, ReadReply other)
     {
-        var otherWins =
-            other.Version != best.Version ? other.Version > best.Version
-            : other.Role != best.Role ? other.Role > best.Role
-            : other.Outcome == ReadOutcome.Hit;
-        var (winner, loser) = otherWins ? (other, best) : (best, other);
+        var (winner, loser) = Beats(other, best) ? (other, best) : (best, other);
         loser.Release();
         return winner.Holders.Count == 0 && loser.Holders.Count > 0 ? winner with { Holders = loser.Holders } : winner;
     }

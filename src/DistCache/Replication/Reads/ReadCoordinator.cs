@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Near;
@@ -113,6 +114,7 @@ internal sealed class ReadCoordinator(
     public async ValueTask<ReadReply?> RunAsync(PendingRead read, CancellationToken cancellationToken)
     {
         var isReusable = false;
+        Tracing.AnsweredFrom(tier: null);
         try
         {
             // Renew a lapsed lease first. Without it the read would skip ReadOwnAsync, and give this node's disk less time.
@@ -148,6 +150,7 @@ internal sealed class ReadCoordinator(
                     }
 
                     await RecordAsync(reply, read, primary, routing, cancellationToken).ConfigureAwait(false);
+                    Tracing.AnsweredBy(primary.Address);
                     isReusable = true;
                     return (ReadReply)reply;
                 }
@@ -204,6 +207,7 @@ internal sealed class ReadCoordinator(
         var reply = own.IsCompleted ? await own.ConfigureAwait(false) as ReadReply : null;
         if (reply is { Outcome: ReadOutcome.Hit, Role: SlotRole.Primary } || (routing.IsAlone && routingManager.Current.IsAlone))
         {
+            QuorumRead.TraceOwnAnswer(reply);
             return reply;
         }
 

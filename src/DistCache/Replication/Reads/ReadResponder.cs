@@ -159,7 +159,7 @@ internal sealed class ReadResponder(
         var loaded = await store.Tier!.Loader.ReadAsync(request.Key, info, request.Renew, patience).ConfigureAwait(false);
         return loaded.Outcome switch
         {
-            LoadOutcome.Found => reply with { Value = loaded.Value, Rented = loaded.Rented },
+            LoadOutcome.Found => reply with { Value = loaded.Value, Rented = loaded.Rented, IsFromDisk = true },
             LoadOutcome.TimedOut => DiskTimedOut,
 
             // A replica's miss does not settle a read. So the reader asks the other owners, and repairs this node with their value.
