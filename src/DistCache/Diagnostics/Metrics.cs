@@ -405,7 +405,28 @@ internal static class Metrics
     ];
 
     private static ObservableUpDownCounter<long> Gauge(string name, string unit, string description, Func<NodeStatistics, long> value) =>
-        Meter.CreateObservableUpDownCounter(name, () => Nodes.Measure(value), unit, description);
+        Meter.CreateObservableUpDownCounter(
+            name,
+            () =>
+            {
+                StartAlertCounters();
+                return Nodes.Measure(value);
+            },
+            unit,
+            description
+        );
+
+    /// <summary>
+    /// Adds 0 to the counters that alerts use. An exporter writes no series before its first measurement, and Prometheus' <c>increase</c>
+    /// ignores the value with which a series appears. A meter does not tell when a listener attaches, but an exporter reads the gauges
+    /// before each export, so the gauges call this. Observable counters would be lost on listeners that expect the released kind.
+    /// </summary>
+    private static void StartAlertCounters()
+    {
+        Count(UnansweredReads, 0);
+        Count(EvictedProtectedEntries, 0);
+        Count(RemovedEntries, 0, Reason("tombstone"));
+    }
 
     private static ObservableUpDownCounter<long> TierGauge(string name, string unit, string text, Func<TierStatistics, long> value) =>
         Meter.CreateObservableUpDownCounter(name, () => Nodes.MeasureTiers(value), unit, text);
