@@ -79,13 +79,18 @@ internal sealed class TransportContext(
     /// <summary>The checks that both sides apply to the peer's Hello. Only the first mismatch is reported.</summary>
     /// <param name="hello">The peer's Hello.</param>
     /// <param name="expectsSecret">Whether this stream must have proofs, or must have none.</param>
-    public void Check(Hello hello, bool expectsSecret)
+    /// <param name="isDialler">Whether this node has opened the stream.</param>
+    public void Check(Hello hello, bool expectsSecret, bool isDialler)
     {
         if (hello.Cluster != Settings.Cluster)
         {
+            // Both sides show this text, so it must not say "this node".
+            var peer = LogSanitizer.Clean(hello.Cluster);
+            var (dialler, listener) = isDialler ? (Settings.Cluster, peer) : (peer, Settings.Cluster);
             throw ProtocolViolationException.Mismatch(
                 "cluster",
-                $"The cluster \"{LogSanitizer.Clean(hello.Cluster)}\", where this node belongs to \"{Settings.Cluster}\" (Cluster.Name)."
+                $"The caller asks for the cluster \"{dialler}\", but the called node belongs to \"{listener}\". "
+                    + "Correct Cluster.Name or the seeds."
             );
         }
 

@@ -27,11 +27,11 @@ public sealed class TransportContextTests
         );
         if (hasSecret)
         {
-            context.Check(hello, expectsSecret: true);
+            context.Check(hello, expectsSecret: true, isDialler: false);
         }
         else
         {
-            Assert.That(() => context.Check(hello, expectsSecret: true), Throws.InstanceOf<ProtocolViolationException>());
+            Assert.That(() => context.Check(hello, expectsSecret: true, isDialler: false), Throws.InstanceOf<ProtocolViolationException>());
         }
 
         Assert.That(clock.Current, Is.LessThan(ahead));

@@ -170,7 +170,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             throw ProtocolViolationException.Malformed($"The peer answers for the channel {peer.Channel}, where {channel} was dialled.");
         }
 
-        context.Check(peer, expectsSecret: own.HasSecret);
+        context.Check(peer, expectsSecret: own.HasSecret, isDialler: true);
         if (secret is not null)
         {
             await SendAsync(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByDialler(secret, own, peer)))

@@ -26,7 +26,11 @@ internal static class ServerHandshake
 
             // While a proof is accepted but not required, the client chooses. A client that has announced a proof must give a right one.
             var security = context.Settings.Security;
-            context.Check(dialler, expectsSecret: security.RequiresProof || (dialler.HasSecret && security.ProofSecrets.Count > 0));
+            context.Check(
+                dialler,
+                expectsSecret: security.RequiresProof || (dialler.HasSecret && security.ProofSecrets.Count > 0),
+                isDialler: false
+            );
             if (!dialler.HasSecret)
             {
                 // Accept before sending the Hello, because the connection may decide this node's address and name.
