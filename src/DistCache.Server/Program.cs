@@ -18,7 +18,7 @@ internal static class Program
           distcache check
 
         For a cluster inside your application, with its secret in DistCache__Secret:
-          distcache check --peer --config appsettings.json --config appsettings.Production.json
+          distcache check --config appsettings.json --config appsettings.Production.json
         """;
 
     private static async Task<int> Main(string[] arguments)

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Net.NetworkInformation;
 using DistCache.Server.Http;
 using DistCache.Server.Settings;
 
@@ -37,9 +38,19 @@ internal static class HttpTarget
     public static string? FindFlag(ParseResult parsed) =>
         parsed.GetValue(Address) is null ? Usage.FindGiven(parsed, PasswordFile, Authority) : "An address";
 
-    public static HttpJobs Open(ParseResult parsed)
+    /// <summary>
+    /// Whether the settings are those of a server with an HTTP port. A server's file that leaves this port at its default looks like an
+    /// application's file, so then only an open port tells them apart.
+    /// </summary>
+    public static bool HasServer(ServerSettings settings) =>
+        ListenAddress.Read(Port.Http, settings) is { FirstPort: > 0 } listen
+        && (
+            settings[Keys.HttpListen] != Defaults.HttpListen
+            || IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners().Any(open => open.Port == listen.FirstPort)
+        );
+
+    public static HttpJobs Open(ParseResult parsed, ServerSettings settings)
     {
-        var settings = ServerSettings.Read(parsed.GetValue(SettingFlags.Config), flags: []);
         var server = parsed.GetValue(Address) is { } address ? ParseAddress(address) : FindOwnServer(settings);
         var password = parsed.GetValue(PasswordFile) is { } path
             ? TextFile.ReadSecret(PasswordFile.Name, path)

@@ -51,9 +51,10 @@ internal static class PeerTarget
     /// <summary>The first of these flags in the command line; null if it has none.</summary>
     public static string? FindFlag(ParseResult parsed) => parsed.GetValue(Peer) ? Peer.Name : Usage.FindGiven(parsed, Flags.Options);
 
-    public static DistCacheAdmin Connect(ParseResult parsed)
+    public static DistCacheAdmin Connect(ParseResult parsed) => Connect(ServerSettings.Read(parsed.GetValue(Config), ReadFlags(parsed)));
+
+    public static DistCacheAdmin Connect(ServerSettings settings)
     {
-        var settings = ServerSettings.Read(parsed.GetValue(Config), ReadFlags(parsed));
         if (settings.LacksSecretForStrict)
         {
             throw new CommandException(

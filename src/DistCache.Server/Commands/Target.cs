@@ -1,10 +1,11 @@
 using System.CommandLine;
 using DistCache.Server.Jobs;
 using DistCache.Server.Output;
+using DistCache.Server.Settings;
 
 namespace DistCache.Server.Commands;
 
-/// <summary>Chooses the way to the cluster: the HTTP port of a server, unless a flag asks for the peer ports.</summary>
+/// <summary>Chooses the way to the cluster: the HTTP port of a server, unless the flags or the settings lead to the peer ports.</summary>
 internal static class Target
 {
     /// <summary>Adds the flags of both ways, and an action that runs the job and returns its exit code.</summary>
@@ -48,10 +49,20 @@ internal static class Target
     private static IJobs Open(ParseResult parsed) =>
         (HttpTarget.FindFlag(parsed), PeerTarget.FindFlag(parsed)) switch
         {
-            (_, null) => HttpTarget.Open(parsed),
+            (var http, null) => OpenBySettings(parsed, mayUsePeers: http is null),
             (null, _) => new PeerJobs(PeerTarget.Connect(parsed)),
             var (http, peer) => throw new CommandException(
                 $"{http} is for a server's HTTP port, but {peer} is for the peer ports. Use one way. Give peer ports with --seeds."
             ),
         };
+
+    /// <summary>The settings are read once, because a file of <c>--config</c> may be a pipe.</summary>
+    private static IJobs OpenBySettings(ParseResult parsed, bool mayUsePeers)
+    {
+        var files = parsed.GetValue(SettingFlags.Config);
+        var settings = ServerSettings.Read(files, flags: []);
+        return mayUsePeers && files is [_, ..] && !HttpTarget.HasServer(settings)
+            ? new PeerJobs(PeerTarget.Connect(settings))
+            : HttpTarget.Open(parsed, settings);
+    }
 }
