@@ -41,6 +41,12 @@ public sealed class DistCacheOptions
     public string? Secret { get; set; }
 
     /// <summary>
+    /// The path of a file that contains <see cref="Secret"/>, such as a secret that Docker or Kubernetes mounts. The file is read at the
+    /// start. Set only one of the two options.
+    /// </summary>
+    public string? SecretFile { get; set; }
+
+    /// <summary>
     /// Further values of <see cref="Secret"/> that are accepted from peers and in cookies, but never used: the next secret before a
     /// rotation, and the previous secret during a rotation.
     /// </summary>
@@ -60,6 +66,9 @@ public sealed class DistCacheOptions
     // The older option that had the same value as Secret, which is therefore ignored.
     internal string? SecretCopiedTo { get; set; }
 
+    // Why SecretFile has not given the secret.
+    internal SecretFileProblem? SecretFileProblem { get; set; }
+
     // Why Cluster.Listen is null, where the log must tell the causes apart.
     internal LocalCause? LocalCause { get; set; }
 
@@ -77,6 +86,9 @@ public sealed class DistCacheOptions
     // The paths of configuration sections that other packages of DistCache read, such as DistCache:Redis. They are no unknown keys.
     internal HashSet<string> SectionsOfPackages { get; } = new(StringComparer.OrdinalIgnoreCase);
 }
+
+// The message has the cause and the remedy, and no part of a secret. A missing file is usual on a developer's machine.
+internal sealed record SecretFileProblem(string Message, bool IsMissing = false);
 
 // Why a node has no Cluster.Listen.
 internal enum LocalCause

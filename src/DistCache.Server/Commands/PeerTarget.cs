@@ -18,6 +18,7 @@ internal static class PeerTarget
     [
         Keys.Strict,
         Keys.Secret,
+        Keys.SecretFile,
         Keys.ClusterName,
         Keys.Seeds,
         Keys.SharedSecret,
@@ -74,6 +75,12 @@ internal static class PeerTarget
                     : throw new CommandException("The settings name no seed and no peer port.", Remedy);
         }
 
+        // The file that a member's settings name need not exist on the operator's machine.
+        if (used.ContainsKey(Keys.SharedSecret) || !string.IsNullOrWhiteSpace(settings[Keys.Secret]))
+        {
+            used.Remove(Keys.SecretFile);
+        }
+
         // Beside a shared secret, Secret serves only for cookies, and Strict would refuse it here as a setting without effect.
         if (used.ContainsKey(Keys.SharedSecret))
         {
@@ -102,6 +109,13 @@ internal static class PeerTarget
             where !UsedKeys.Any(section => Keys.IsWithin(key, section))
             select $"{key} has no effect on this command. It reads {string.Join(", ", UsedKeys)}."
         );
+
+        if (flags.ContainsKey(Keys.SecretFile))
+        {
+            return flags.TryAdd(Keys.Secret, null) && flags.TryAdd(Keys.SharedSecret, null)
+                ? flags
+                : throw new CommandException("--set SecretFile has no effect beside another flag for a secret. Remove one of the two.");
+        }
 
         // A shared secret wins over Secret, so one from a file or the environment must make way for the flag.
         return flags.ContainsKey(Keys.Secret) && !flags.TryAdd(Keys.SharedSecret, null)

@@ -33,8 +33,14 @@ internal static class SecretCommand
 
     private static string Derive(ParseResult parsed)
     {
-        var secret = ServerSettings.Read(parsed.GetValue(SettingFlags.Config), Flags.Read(parsed))[Keys.Secret]
-            ?? throw new CommandException("--peer needs the application's secret. Give it with DistCache__Secret or --app-secret-file.");
+        var settings = ServerSettings.Read(parsed.GetValue(SettingFlags.Config), Flags.Read(parsed));
+        var secret =
+            string.IsNullOrWhiteSpace(settings[Keys.Secret]) && settings[Keys.SecretFile] is [_, ..] path
+                ? ReadFile(path)
+                : settings[Keys.Secret]
+                    ?? throw new CommandException(
+                        "--peer needs the application's secret. Give it with DistCache__Secret or --app-secret-file."
+                    );
         try
         {
             return DistCacheSecrets.DerivePeerSecret(secret);
@@ -44,4 +50,10 @@ internal static class SecretCommand
             throw new CommandException(exception.Message.Replace(" (Parameter 'secret')", "", StringComparison.Ordinal));
         }
     }
+
+    /// <summary>The message for an unreadable file would repeat the path, which may be a secret in the wrong option.</summary>
+    private static string ReadFile(string path) =>
+        File.Exists(path)
+            ? TextFile.ReadSecret(Keys.SecretFile, path)
+            : throw new CommandException($"{Keys.SecretFile} names no file on this machine. Correct the path, or use --app-secret-file.");
 }

@@ -13,6 +13,7 @@ internal sealed class SafetyRules(ClusterReport report)
     [
         ("open-port", static rules => rules.FindOpenPorts()),
         ("clear-text", static rules => rules.FindClearText()),
+        ("guessable-secret", static rules => rules.FindGuessableSecrets()),
         ("unfinished-change", static rules => rules.FindUnfinishedChanges()),
         ("security-differs", static rules => rules.CompareSecurity()),
         ("settings-differ", static rules => rules.CompareSettings()),
@@ -57,6 +58,9 @@ internal sealed class SafetyRules(ClusterReport report)
             "The peer port accepts clear text, so entries can cross the network unencrypted.",
             "Bring Cluster.Encryption to Required: see docs/changing-security.md. Behind a mesh that encrypts, use --allow clear-text."
         );
+
+    private IEnumerable<Finding> FindGuessableSecrets() =>
+        ByProblem(static node => node.Details?.SecretProblem, "Replace the secret: see docs/runbook-new-secret.md.");
 
     private IEnumerable<Finding> FindUnfinishedChanges() =>
         ByProblem(

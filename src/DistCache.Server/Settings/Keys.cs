@@ -6,6 +6,7 @@ internal static class Keys
     public const string Root = "DistCache";
     public const string Strict = "DistCache:Strict";
     public const string Secret = "DistCache:Secret";
+    public const string SecretFile = "DistCache:SecretFile";
     public const string AcceptedSecrets = "DistCache:AcceptedSecrets";
     public const string RetiredSecrets = "DistCache:RetiredSecrets";
     public const string ClusterName = "DistCache:Cluster:Name";
@@ -47,7 +48,8 @@ internal static class Keys
     public static bool IsWithin(string key, string section) => $"{key}:".StartsWith($"{section}:", StringComparison.OrdinalIgnoreCase);
 
     public static bool IsSecret(string key) =>
-        key.Contains("Secret", StringComparison.OrdinalIgnoreCase) || key.Contains("Password", StringComparison.OrdinalIgnoreCase);
+        !IsWithin(key, SecretFile)
+        && (key.Contains("Secret", StringComparison.OrdinalIgnoreCase) || key.Contains("Password", StringComparison.OrdinalIgnoreCase));
 
     public static string VariableOf(string key) => key.Replace(":", "__", StringComparison.Ordinal);
 }

@@ -34,7 +34,7 @@ internal sealed class ServerSettings
     public bool LacksSecretForStrict =>
         bool.TryParse(this[Keys.Strict], out var isStrict)
         && isStrict
-        && (this[Keys.SharedSecret] ?? this[Keys.Secret]) is null
+        && (this[Keys.SharedSecret] ?? this[Keys.Secret] ?? this[Keys.SecretFile]) is null
         && !KeysWithin(Keys.Tls).Any();
 
     public string? this[string key] => _values.GetValueOrDefault(key);

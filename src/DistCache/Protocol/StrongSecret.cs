@@ -18,12 +18,14 @@ internal static class StrongSecret
 
     /// <summary>The bytes of the secret; null if the secret is not strong.</summary>
     public static byte[]? Read(string? text) =>
-        text is not null && Decode(text) is { } bytes && FindFlaw(text, bytes) is null ? bytes : null;
+        text is not null && SecretText.Decode(text) is { } bytes && FindFlaw(text, bytes) is null ? bytes : null;
 
     /// <summary>Why the secret is not strong, without any part of the secret; null if it is strong.</summary>
     public static string? FindFailure(string option, string text) =>
-        (Decode(text) is { } bytes ? FindFlaw(text, bytes) : $"has {text.Length} characters that are not Base64 or hexadecimal") is { } flaw
-            ? $"{option} {flaw}; it must be at least {Bytes} random bytes in Base64 or hexadecimal. {MakeOne}"
+        (SecretText.Decode(text) is { } bytes ? FindFlaw(text, bytes) : $"has {text.Length} characters that are not Base64 or hexadecimal")
+            is { } flaw
+            ? $"{option} {SecretText.FindMistake(text) ?? flaw}; "
+                + $"it must be at least {Bytes} random bytes in Base64 or hexadecimal. {MakeOne}"
             : null;
 
     /// <summary>A value for <c>Cluster.SharedSecret</c>; null if the secret is not strong.</summary>
@@ -43,19 +45,6 @@ internal static class StrongSecret
             ? Convert.ToBase64String(HKDF.DeriveKey(HashAlgorithmName.SHA256, bytes, Bytes, info: label.ToArray()))
             : null;
 
-    /// <summary>Hexadecimal comes first, because it is often valid Base64 too, and would then seem longer than it is.</summary>
-    private static byte[]? Decode(string text)
-    {
-        var trimmed = text.Trim();
-        if (IsHexadecimal(trimmed))
-        {
-            return trimmed.Length % 2 == 0 ? Convert.FromHexString(trimmed) : null;
-        }
-
-        var bytes = new byte[trimmed.Length];
-        return Convert.TryFromBase64String(trimmed, bytes, out var length) ? bytes[..length] : null;
-    }
-
     /// <summary>Recognizes placeholders and phrases. A random secret has such a flaw less than once in a billion times.</summary>
     private static string? FindFlaw(string text, byte[] bytes)
     {
@@ -72,9 +61,7 @@ internal static class StrongSecret
 
         var trimmed = text.Trim();
         var hasBothCases = trimmed.Any(char.IsAsciiLetterLower) && trimmed.Any(char.IsAsciiLetterUpper);
-        var isPhrase = trimmed.Contains(' ', StringComparison.Ordinal) || !(IsHexadecimal(trimmed) || hasBothCases);
+        var isPhrase = trimmed.Contains(' ', StringComparison.Ordinal) || !(SecretText.IsHexadecimal(trimmed) || hasBothCases);
         return isPhrase || bytes.All(static code => code is (>= 0x20 and < 0x7F) or (byte)'\n') ? "is a phrase or encodes one" : null;
     }
-
-    private static bool IsHexadecimal(string text) => text.All(char.IsAsciiHexDigit);
 }

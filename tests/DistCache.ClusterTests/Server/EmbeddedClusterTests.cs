@@ -54,6 +54,30 @@ internal sealed class EmbeddedClusterTests : ServerTest
     }
 
     [Test]
+    public async Task Jobs_WithOnlyTheApplicationsFiles_UseThePeerPortsAndTheSecretFile()
+    {
+        const string Example = "hq3e9H7z2JfS64Hg3ML5FjS/iLB0ar/duzT7ho/Nb3g=";
+        const string Files = "--config appsettings.json --config appsettings.Production.json --config secret.json";
+        WriteFile("app-secret", $"{Example}\n");
+        WriteFile("secret.json", """{ "DistCache": { "Strict": true, "SecretFile": "app-secret" } }""");
+        await using var cluster = CreateCluster(
+            1,
+            "--DistCache:Cluster:Encryption=Required",
+            $"--DistCache:SecretFile={Path.Combine(Folder, "app-secret")}"
+        );
+        await cluster.StartAsync(0);
+        await cluster.WaitUntilAgreedAsync();
+
+        Assert.That(await RunAsync($"status {Files}"), Does.Contain("node-1"));
+        Assert.That(await CheckAsync(Files), Has.One.Match("unsafe guessable-secret node-1: .*SecretFile is an example"));
+        Assert.That(await RunAsync($"secret --peer {Files}"), Does.StartWith(DistCacheSecrets.DerivePeerSecret(Example)));
+        await AssertFailsAsync(
+            $"status {Files} --cluster other",
+            "asks for the cluster .other., but the called node belongs to .distcache."
+        );
+    }
+
+    [Test]
     public async Task Jobs_BesideANodeOfRelease03_WorkOrNameThatNode()
     {
         Variables["DistCache__Cluster__SharedSecret"] = Secret;

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Diagnostics;
 
-// The events from 113 to 121: settings that may not do what their author meant.
+// The events from 113 to 121, 136 and 137: settings that may not do what their author meant.
 internal static partial class Log
 {
     [LoggerMessage(113, LogLevel.Warning, "These configuration keys have no effect: {Keys}.")]
@@ -58,4 +58,16 @@ internal static partial class Log
             + "Lower Memory.SizeLimit or System.GC.HeapHardLimitPercent, or give the container more memory."
     )]
     public static partial void MemoryExceeded(ILogger logger, long sizeLimit, long heapLimit, long memory);
+
+    [LoggerMessage(
+        136,
+        LogLevel.Warning,
+        "The list {Key} is merged from several configuration sources: {Sources}. A later array overrides only the entries with the same "
+            + "index, and an empty value removes no entry. To replace the list, give it in the later source as one text with commas. "
+            + "Otherwise keep the whole list in one source."
+    )]
+    public static partial void ListMerged(ILogger logger, string key, string sources);
+
+    [LoggerMessage(137, LogLevel.Error, "{Problem} To replace a secret in a running cluster, follow docs/runbook-new-secret.md.")]
+    public static partial void SecretGuessable(ILogger logger, string problem);
 }

@@ -75,4 +75,10 @@ public sealed class MemberDetails
     /// </summary>
     [JsonInclude]
     public IReadOnlyDictionary<string, string> Settings { get; internal set; } = new Dictionary<string, string>();
+
+    /// <summary>
+    /// Says which of its secrets is the path of a file or an example from the manual; null if none is, or if the member runs release 0.4.
+    /// </summary>
+    [JsonInclude]
+    public string? SecretProblem { get; internal set; }
 }

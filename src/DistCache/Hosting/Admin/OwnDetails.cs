@@ -41,6 +41,7 @@ internal sealed class OwnDetails(
             SentWays = security.SentWays,
             AcceptedWays = security.AcceptedWays,
             UnfinishedChange = security.UnfinishedChange,
+            SecretProblem = GuessableSecrets.Describe(options),
             LockProblem = locks.Majority.Describe()?.Problem,
             FileProblem = restart.FindWaitForFiles(),
             CutOffServers = [.. absent.FindUnexplained().Select(static server => server.Identity.Name.ToString())],

@@ -39,9 +39,15 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
         {
             failures.AddRange(IgnoredSettings.AsFailures(logger => Warn(logger, others)));
         }
-        else if (loggers is not null && !Interlocked.Exchange(ref _hasWarned, true))
+
+        if (loggers is not null && !Interlocked.Exchange(ref _hasWarned, true))
         {
-            Warn(new SafeLogger(loggers.CreateLogger("DistCache")), others);
+            var logger = new SafeLogger(loggers.CreateLogger("DistCache"));
+            WarnOfMergedLists(logger);
+            if (!options.Strict)
+            {
+                Warn(logger, others);
+            }
         }
 
         if (sections.Any(static section => section.IsRootInPlaceOfSection && !section.HasKnownKey))
@@ -74,6 +80,15 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
                 $"The configuration key {key} has no effect. {Suggest(section, setting)}{ListKeys(section, setting.Path)}.",
             _ => null,
         };
+    }
+
+    /// <summary>Only a warning with Strict too, because the merge may be intended, and release 0.4 starts with such a list.</summary>
+    private void WarnOfMergedLists(ILogger logger)
+    {
+        foreach (var (key, sources) in sections.SelectMany(static section => section.FindMergedLists()).Distinct())
+        {
+            Log.ListMerged(logger, key, sources);
+        }
     }
 
     private void Warn(ILogger logger, IEnumerable<(ConfiguredSection, Setting)> settings)
@@ -121,6 +136,9 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
         {
             { SkippedSecret: null } => null,
             { Path: "" } => "Secret (At the root of the configuration it is read only with Strict; pass a section to AddDistCache)",
+            { SkippedSecret: var secret } when StrongSecret.Read(secret) is not null => $"{section.KeyOf("Secret")} "
+                + $"(URL-safe or unpadded Base64 is read only if {section.KeyOf("Strict")} is true; "
+                + "otherwise use SecretFile, or write the secret in standard Base64)",
             { SkippedSecret: var secret } => $"{section.KeyOf("Secret")} "
                 + $"(Did you mean {section.KeyOf("Cluster:SharedSecret")} or {section.KeyOf("DataProtection:Secret")}?) "
                 + $"({StrongSecret.FindFailure("Secret", secret)})",

@@ -60,9 +60,20 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
         return settings.Where(setting => Reads(setting.Path));
     }
 
+    /// <summary>The lists that are merged from several configuration sources, with the names of these sources.</summary>
+    public IEnumerable<(string Key, string Sources)> FindMergedLists() =>
+        from section in OptionKeys.Sections
+        from option in section.Value
+        let path = OptionKeys.Join(section.Key, option.Name)
+        where option.PropertyType == typeof(IList<string>) && Reads(path)
+        let sources = new ListSources(configuration.GetSection(path)).ListNames()
+        where sources.Length > 1
+        select (KeyOf(path), string.Join(", ", sources));
+
     /// <summary>
     /// Whether a key counts as an option. A program for release 0.3 may have a key <c>Secret</c> of its own, and must still start. So
     /// unless <c>Strict</c> stands beside it, a weak secret is not read, and neither is a key at the root of the whole configuration.
+    /// A notation that release 0.4 ignored is not read either, because the upgraded node would refuse the nodes of that release.
     /// </summary>
     public bool Reads(string path)
     {
@@ -71,8 +82,9 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
             return true;
         }
 
-        var isWeakSecret = path == "Secret" && configuration[path] is { } secret && StrongSecret.Read(secret) is null;
-        return Path.Length > 0 && !isWeakSecret;
+        var isSkippedSecret =
+            path == "Secret" && configuration[path] is { } secret && (StrongSecret.Read(secret) is null || !SecretText.IsStandard(secret));
+        return Path.Length > 0 && !isSkippedSecret;
     }
 
     /// <summary>The key in the application's configuration for a path in <see cref="OptionKeys"/>.</summary>
@@ -105,7 +117,7 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
             yield return new Setting(SettingKind.Option, key, path, option);
         }
 
-        foreach (var child in key.GetChildren())
+        foreach (var child in isList ? new ListSources(key).Entries : key.GetChildren())
         {
             foreach (
                 var setting in isList ? ReadOption(child, path, option, isList: false) : [new(SettingKind.BelowOption, child, path, option)]

@@ -80,19 +80,18 @@ internal sealed class DataProtectionValidator(IHostEnvironment? environment = nu
                 + $"or every node of the cluster could forge cookies. {StrongSecret.MakeOne}";
         }
 
-        var bytes = new byte[secret.Length];
-        if (!Convert.TryFromBase64String(secret, bytes, out var length))
+        if (SecretText.DecodeBase64(secret) is not { } bytes)
         {
-            return $"{option} has {secret.Length} characters that are not valid Base64; "
-                + $"it must be at least {MinimumBytes} random bytes in Base64. {StrongSecret.MakeOne}";
+            var flaw = SecretText.FindMistake(secret) ?? $"has {secret.Length} characters that are not valid Base64";
+            return $"{option} {flaw}; it must be at least {MinimumBytes} random bytes in Base64. {StrongSecret.MakeOne}";
         }
 
-        if (length < MinimumBytes)
+        if (bytes.Length < MinimumBytes)
         {
-            return $"{option} has {length} bytes; it must be at least {MinimumBytes} random bytes in Base64. {StrongSecret.MakeOne}";
+            return $"{option} has {bytes.Length} bytes; it must be at least {MinimumBytes} random bytes in Base64. {StrongSecret.MakeOne}";
         }
 
-        return bytes.Take(length).Distinct().Count() < MinimumDifferentBytes
+        return bytes.Distinct().Count() < MinimumDifferentBytes
             ? $"{option} repeats a few bytes; it must be at least {MinimumBytes} random bytes in Base64. {StrongSecret.MakeOne}"
             : null;
     }

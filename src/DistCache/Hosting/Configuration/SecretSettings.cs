@@ -7,6 +7,11 @@ internal static class SecretSettings
 {
     public static IEnumerable<string> FindFailures(DistCacheOptions options)
     {
+        if (SecretFromFile.FindFailure(options) is { } ofFile)
+        {
+            yield return ofFile;
+        }
+
         byte[][] ofPeers =
         [
             .. options.Cluster.AcceptedSecrets.Append(options.Cluster.SharedSecret).Select(StrongSecret.Read).OfType<byte[]>(),
@@ -27,7 +32,7 @@ internal static class SecretSettings
 
     private static IEnumerable<(string Option, string Secret)> List(DistCacheOptions options) =>
         [
-            .. options.Secret is { } own ? [("Secret", own)] : Array.Empty<(string, string)>(),
+            .. options.Secret is { } own ? [(SecretFromFile.NameOfSecret(options), own)] : Array.Empty<(string, string)>(),
             .. StrongSecret.Split(options.AcceptedSecrets).Select(static (secret, index) => ($"AcceptedSecrets[{index}]", secret)),
             .. StrongSecret.Split(options.RetiredSecrets).Select(static (secret, index) => ($"RetiredSecrets[{index}]", secret)),
         ];

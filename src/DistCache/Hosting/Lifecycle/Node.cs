@@ -65,6 +65,7 @@ internal sealed class Node : IPeerHandler
         _logger = new SafeLogger((loggers ?? NullLoggerFactory.Instance).CreateLogger("DistCache"), Events);
         IgnoredSettings.WarnOfOptions(Options, Logger);
         Isolation.WarnIfLocal(Options, Logger);
+        GuessableSecrets.Report(Options, Logger);
         MemoryBudgetCheck.Run(Options.Memory.SizeLimit, Logger);
 
         var clock = new HybridClock(time);

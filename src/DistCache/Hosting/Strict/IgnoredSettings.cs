@@ -14,6 +14,7 @@ internal static class IgnoredSettings
     public static void WarnOfOptions(DistCacheOptions options, ILogger logger)
     {
         ReplacedOptions.Warn(options, logger);
+        SecretFromFile.Warn(options, logger);
         CopiedSecret.Warn(options, logger);
         MemoryBudget.WarnIfUnused(options, logger);
         ClientSettings.WarnIfUnused(options, logger);

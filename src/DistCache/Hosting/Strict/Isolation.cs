@@ -17,12 +17,13 @@ namespace DistCache.Hosting;
 /// <param name="services">The application's services.</param>
 internal sealed class Isolation(IServiceCollection registrations, IServiceProvider services) : IPostConfigureOptions<DistCacheOptions>
 {
-    /// <summary>Runs <see cref="CopiedSecret"/> and this step last, so that they see what the application or a test has set.</summary>
+    /// <summary>Runs the steps for the secret and this step last, so that they see what the application or a test has set.</summary>
     public static IOptionsFactory<DistCacheOptions> CreateFactory(IServiceCollection registrations, IServiceProvider services) =>
         new OptionsFactory<DistCacheOptions>(
             services.GetServices<IConfigureOptions<DistCacheOptions>>(),
             [
                 .. services.GetServices<IPostConfigureOptions<DistCacheOptions>>(),
+                new SecretFromFile(),
                 new CopiedSecret(),
                 new Isolation(registrations, services),
             ],
@@ -61,6 +62,12 @@ internal sealed class Isolation(IServiceCollection registrations, IServiceProvid
         {
             // The shared file may have an empty value, which the deployment replaces.
             options.Secret = null;
+        }
+
+        if ((isTest || isDevelopment) && options.SecretFileProblem is { IsMissing: true })
+        {
+            // The shared file may name a file that only the deployment has.
+            (options.SecretFile, options.SecretFileProblem) = (null, null);
         }
 
         if (isTest)

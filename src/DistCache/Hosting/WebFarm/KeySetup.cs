@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Protocol;
 using DistCache.Web;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.DataProtection.AuthenticatedEncryption;
@@ -52,8 +53,8 @@ internal sealed class KeySetup : IDisposable
         CheckKeyManagement(keyManagement.Value);
         ApplicationName = FindApplicationName(services);
         Ring = new DerivedKeyRing(
-            Convert.FromBase64String(secret),
-            CookieSecrets.Accepted(options.Value).Select(Convert.FromBase64String),
+            SecretText.DecodeBase64(secret)!,
+            CookieSecrets.Accepted(options.Value).Select(static accepted => SecretText.DecodeBase64(accepted)!),
             services.GetRequiredService<TimeProvider>()
         );
         var derived = new ServiceCollection().AddSingleton(loggers).AddSingleton<IKeyRingProvider>(Ring);

@@ -1,0 +1,60 @@
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Hosting;
+
+/// <summary>
+/// Finds secrets that pass the validation although others can know them. They do not stop the start, even with Strict, because release 0.4
+/// starts with them. No message contains any part of a secret, and such a path is the secret.
+/// </summary>
+internal static class GuessableSecrets
+{
+    /// <summary>The secrets of the test vectors in the manual.</summary>
+    private static readonly string[] Examples =
+    [
+        "hq3e9H7z2JfS64Hg3ML5FjS/iLB0ar/duzT7ho/Nb3g=",
+        "AMuFN43GiAf8SMlTDLIpH7Fg6XuFLi6OIQpu2GPhbHU=",
+        "eiiecbs5VdlrPCLDSfPP2YtfJcK7w3ScOOIeg/eVRKw=",
+        "q0Zr8mJx3Tn5Vb7Lw1Yc9Kd2Hf4Gs6Ae+Ru/PiXoNtE=",
+        "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=",
+    ];
+
+    public static void Report(DistCacheOptions options, ILogger logger)
+    {
+        if (Describe(options) is { } problem)
+        {
+            Log.SecretGuessable(logger, problem);
+        }
+    }
+
+    /// <summary>Names each such option with its remedy; null if there is none.</summary>
+    public static string? Describe(DistCacheOptions options)
+    {
+        (string Option, IEnumerable<string?> Secrets)[] all =
+        [
+            (SecretFromFile.NameOfSecret(options), [options.Secret]),
+            ("An entry of AcceptedSecrets", StrongSecret.Split(options.AcceptedSecrets)),
+            ("An entry of RetiredSecrets", StrongSecret.Split(options.RetiredSecrets)),
+            ("Cluster.SharedSecret", [options.Cluster.SharedSecret]),
+            ("An entry of Cluster.AcceptedSecrets", options.Cluster.AcceptedSecrets),
+            ("DataProtection.Secret", [options.DataProtection.Secret]),
+            ("An entry of DataProtection.AcceptedSecrets", StrongSecret.Split(options.DataProtection.AcceptedSecrets)),
+        ];
+        var problems = all.SelectMany(static found =>
+            found.Secrets.OfType<string>().Select(secret => Describe(found.Option, secret.Trim()))
+        );
+        return string.Join(' ', problems.OfType<string>().Distinct()) is { Length: > 0 } text ? text : null;
+    }
+
+    private static string? Describe(string option, string secret) =>
+        SecretText.Decode(secret) is { } bytes && Examples.Contains(Convert.ToBase64String(bytes))
+            ? $"{option} is an example from the manual, so everybody can know it; it must be random. {StrongSecret.MakeOne}."
+        : SecretText.LooksLikePath(secret) || IsExistingFile(secret)
+            ? $"{option} is the path of a file, so the path itself serves as the secret, and can be guessed. "
+                + "Give the content of the file instead, or set SecretFile to the path."
+        : null;
+
+    /// <summary>Padded Base64 is kept from the file system. After two separators, Windows would look for a server.</summary>
+    private static bool IsExistingFile(string secret) => secret is not ([.., '='] or ['/' or '\\', '/' or '\\', ..]) && File.Exists(secret);
+}
