@@ -18,6 +18,7 @@ internal static class PeerTarget
     [
         Keys.Strict,
         Keys.Secret,
+        Keys.SecretFile,
         Keys.ClusterName,
         Keys.Seeds,
         Keys.SharedSecret,
@@ -51,9 +52,10 @@ internal static class PeerTarget
     /// <summary>The first of these flags in the command line; null if it has none.</summary>
     public static string? FindFlag(ParseResult parsed) => parsed.GetValue(Peer) ? Peer.Name : Usage.FindGiven(parsed, Flags.Options);
 
-    public static DistCacheAdmin Connect(ParseResult parsed)
+    public static DistCacheAdmin Connect(ParseResult parsed) => Connect(ServerSettings.Read(parsed.GetValue(Config), ReadFlags(parsed)));
+
+    public static DistCacheAdmin Connect(ServerSettings settings)
     {
-        var settings = ServerSettings.Read(parsed.GetValue(Config), ReadFlags(parsed));
         if (settings.LacksSecretForStrict)
         {
             throw new CommandException(
@@ -71,6 +73,12 @@ internal static class PeerTarget
                 !string.IsNullOrEmpty(settings[Keys.PeerListen]) && ListenAddress.Read(Port.Peer, settings) is { FirstPort: > 0 } own
                     ? own.FromThisMachine().ToString()
                     : throw new CommandException("The settings name no seed and no peer port.", Remedy);
+        }
+
+        // The file that a member's settings name need not exist on the operator's machine.
+        if (used.ContainsKey(Keys.SharedSecret) || !string.IsNullOrWhiteSpace(settings[Keys.Secret]))
+        {
+            used.Remove(Keys.SecretFile);
         }
 
         // Beside a shared secret, Secret serves only for cookies, and Strict would refuse it here as a setting without effect.
@@ -101,6 +109,13 @@ internal static class PeerTarget
             where !UsedKeys.Any(section => Keys.IsWithin(key, section))
             select $"{key} has no effect on this command. It reads {string.Join(", ", UsedKeys)}."
         );
+
+        if (flags.ContainsKey(Keys.SecretFile))
+        {
+            return flags.TryAdd(Keys.Secret, null) && flags.TryAdd(Keys.SharedSecret, null)
+                ? flags
+                : throw new CommandException("--set SecretFile has no effect beside another flag for a secret. Remove one of the two.");
+        }
 
         // A shared secret wins over Secret, so one from a file or the environment must make way for the flag.
         return flags.ContainsKey(Keys.Secret) && !flags.TryAdd(Keys.SharedSecret, null)
