@@ -22,7 +22,12 @@ public sealed class ColdStartSwarm
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions { MinimumMembers = 2 };
-        using var cluster = new CacheCluster(3, seed, options: options, profile: shape.GetItems([ClusterProfile.Fast, ClusterProfile.Lan], 1)[0]);
+        using var cluster = new CacheCluster(
+            3,
+            seed,
+            options: options,
+            profile: shape.GetItems([ClusterProfile.Fast, ClusterProfile.Lan], 1)[0]
+        );
         var simulation = cluster.Simulation;
         var slowest = TimeSpan.FromMilliseconds(shape.GetItems([1, 2, 20, 60, 150], 1)[0]);
         simulation.Network.Default = Link.Good with { MaximumDelay = slowest };
