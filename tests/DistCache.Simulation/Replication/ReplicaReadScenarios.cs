@@ -21,11 +21,12 @@ public sealed class ReplicaReadScenarios : IDisposable
 
     private CacheCluster _cluster = null!;
     private SimulatedNode[] _owners = [];
+    private Index _reader = ^1;
     private int _remoteReads;
 
     private SimulatedNode Primary => _owners[0];
 
-    private SimulatedNode Replica => _owners[^1];
+    private SimulatedNode Replica => _owners[_reader];
 
     private SimulatedNetwork Network => _cluster.Members.Network;
 
@@ -74,9 +75,12 @@ public sealed class ReplicaReadScenarios : IDisposable
     }
 
     /// <summary>The primary may not know yet of a new member with other settings, or of an earlier release.</summary>
-    [Test]
-    public void Copy_WhoseSenderDoesNotWaitForAllOwners_IsConfirmedAfterTheLeaseHasEnded([Values(1, 2)] int replicas)
+    [TestCase(1, 1)]
+    [TestCase(2, 1)]
+    [TestCase(2, 2)]
+    public void Copy_WhoseSenderDoesNotWaitForAllOwners_IsConfirmedAfterTheLeaseHasEnded(int replicas, int replicaWithLease)
     {
+        _reader = replicaWithLease;
         Start(nodes: 4, new() { ReplicaCount = replicas, WriteAck = WriteAck.All });
 
         WhileReading(SendOnlyToPrimary(2, waitsForAll: false));
@@ -277,7 +281,7 @@ public sealed class ReplicaReadScenarios : IDisposable
         return cache;
     }
 
-    /// <summary>Writes 1, and has the last owner read it until it could have a lease.</summary>
+    /// <summary>Writes 1, and has a replica read it until it could have a lease.</summary>
     private void Start(int nodes = 3, ReplicationOptions? options = null, bool hasNearCopies = false, bool expectsLease = true)
     {
         _cluster = new CacheCluster(nodes, options: options, hasNearCopies: hasNearCopies).Form();

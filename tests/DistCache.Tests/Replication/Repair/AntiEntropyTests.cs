@@ -288,6 +288,31 @@ public sealed class AntiEntropyTests
         Assert.That(cluster.Nodes[1].Held(key), Is.EqualTo(new byte[] { 1 }));
     }
 
+    /// <summary>The round has left the write out because it was young, so the agreement at the round's end must not cover it.</summary>
+    [Test]
+    public async Task ACopyThatIsMissing_OfAWriteThatGrowsOldDuringARound_IsSentInTheNext()
+    {
+        using var cluster = new InMemoryCluster("a", "b");
+        var (holder, key) = (cluster.Nodes[0], Encoding.UTF8.GetBytes("key"));
+        var version = holder.Clock.Next();
+        Apply(holder, key, version, 1);
+        cluster.Fault = (_, _, request) =>
+        {
+            if (request is DigestRequest)
+            {
+                holder.Clock.TryMerge(version + ((ulong)AntiEntropy.Interval.TotalMilliseconds << HybridClock.CounterBits));
+            }
+
+            return null;
+        };
+        await holder.Engine.Repair.AntiEntropy.CompareWithAllAsync();
+        Assert.That(cluster.Nodes[1].Held(key), Is.Null, "the write was young when the round began");
+
+        cluster.Time.Advance(TwoRounds);
+
+        Assert.That(cluster.Nodes[1].Held(key), Is.EqualTo(new byte[] { 1 }));
+    }
+
     private static void GetAhead(InMemoryCluster cluster)
     {
         var ahead = (ulong)cluster.Time.GetUtcNow().AddHours(1).ToUnixTimeMilliseconds() << HybridClock.CounterBits;

@@ -185,6 +185,22 @@ internal sealed class PendingRequestsTests
         Assert.That(_table.Remove(staying.Id), Is.SameAs(staying));
     }
 
+    [Test]
+    public void Request_WhoseMoveToTheBulkChannelFails_FailsAndFreesOnlyItsOwnPlace()
+    {
+        var table = new PendingRequests(new FailingClock(), new SendScheduler(_time), static () => { }, sendOnBulk: static _ => { });
+        table.Open(SentBatches.CreateWriter(PeerChannel.Data));
+        var large = new PendingRequest(Write(TransportLimits.InlineMessageBytes + 1)) { Deadline = long.MaxValue };
+
+        table.TrySend(large);
+
+        Assert.That(() => EndOf(large), Throws.InstanceOf<InsufficientMemoryException>());
+        var sent = Enumerable
+            .Range(0, TransportLimits.RequestsInFlight + 1)
+            .Count(_ => table.TrySend(new PendingRequest(TestNode.Read("key")) { Deadline = long.MaxValue }));
+        Assert.That(sent, Is.EqualTo(TransportLimits.RequestsInFlight));
+    }
+
     private static WriteRequest Write(int valueBytes) =>
         new(default, false, default, default, new byte[valueBytes], WriteAck.All, 0, false);
 
@@ -209,5 +225,11 @@ internal sealed class PendingRequestsTests
             _table.Add(call);
             _table.Flush();
         }
+    }
+
+    /// <summary>Stands in for a full heap: the move to the bulk channel reads the frequency, to extend the deadline.</summary>
+    private sealed class FailingClock : TimeProvider
+    {
+        public override long TimestampFrequency => throw new InsufficientMemoryException();
     }
 }
