@@ -8,7 +8,6 @@ using DistCache.Protocol;
 using DistCache.Serialization;
 using DistCache.Sources;
 using Microsoft.Extensions.Caching.Hybrid;
-using Microsoft.Extensions.Logging;
 
 namespace DistCache;
 
@@ -42,28 +41,22 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     private readonly ConcurrentDictionary<Transaction, TransactionWrites> _transactions = new();
 
     internal SourcedCache(
-        string name,
+        SourceContext source,
         HybridCache cache,
         CachedRows rows,
         IHybridCacheSerializer<TValue> serializer,
         SourceCalls<TKey, TValue> calls,
-        SourceOptions options,
-        TimeProvider time,
-        ILogger logger,
-        Func<
-            Func<string, ReadOnlyMemory<byte>?, CacheVersion, CancellationToken, Task>,
-            Func<string, CancellationToken, ValueTask>,
-            SourceWriter
-        > makeWriter
+        Func<SaveRecord, ForgetValue, SourceWriter> makeWriter
     )
     {
+        var (name, options, time, _) = source;
         (_name, _cache, _rows, _serializer, _calls, _write) = (name, cache, rows, serializer, calls, options.Write);
         _mayBeLost = options.MayBeLost.ToFrozenSet(StringComparer.Ordinal);
         _entryOptions = new HybridCacheEntryOptions { Expiration = options.Expiration };
         _time = time;
         _writer = makeWriter(SaveRecordAsync, ForgetCachedAsync);
         var missedKeys = new MissedKeys(FillAsync, options.SaveTimeout, time);
-        _makeWrites = transaction => new(transaction, name, _writer, ForgetCachedAsync, missedKeys, options.SaveTimeout, time, logger);
+        _makeWrites = transaction => new(source, transaction, _writer, ForgetCachedAsync, missedKeys);
     }
 
     string ISource.Name => _name;

@@ -128,25 +128,26 @@ internal sealed class NodeCaches
         where TKey : notnull, ISpanParsable<TKey>
         where TValue : class
     {
-        var (time, logger) = (_seams.Time, _seams.Logger);
+        var source = new SourceContext(name, options, _seams.Time, _seams.Logger);
         var mayBeLost = options.MayBeLost.ToFrozenSet(StringComparer.Ordinal);
         foreach (var unknown in mayBeLost.Where(static member => !RoundTrip.HasMember(typeof(TValue), member)))
         {
-            IgnoredSettings.Report(_refusesIgnoredSettings, logger, log => Log.LostMemberUnknown(log, name, unknown, typeof(TValue)));
+            IgnoredSettings.Report(_refusesIgnoredSettings, source.Logger, log =>
+                Log.LostMemberUnknown(log, name, unknown, typeof(TValue))
+            );
         }
 
         var records = Items.RecordsWithPrefix($"{name}{SourceRecord.EndOfName}");
         var cache = new SourcedCache<TKey, TValue>(
-            name,
+            source with
+            {
+                Time = commitTime ?? source.Time,
+            },
             CreateSourceCache(name, mayBeLost, serializers),
             new CachedRows(_sourceStore, PrefixOfSource(name)),
             serializers.Get<TValue>(),
             calls,
-            options,
-            commitTime ?? time,
-            logger,
-            (save, forget) =>
-                new SourceWriter(name, records, records.IsAbsentAsync, save, forget, () => AbandonedWrites.Self, options, time, logger)
+            (save, forget) => new SourceWriter(source, records, records.IsAbsentAsync, save, forget, () => AbandonedWrites.Self)
         );
         _sources.Enqueue(cache);
         return cache;

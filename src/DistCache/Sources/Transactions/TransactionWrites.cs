@@ -2,7 +2,6 @@ using System.Transactions;
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Guarding;
-using Microsoft.Extensions.Logging;
 
 namespace DistCache.Sources;
 
@@ -16,23 +15,17 @@ namespace DistCache.Sources;
 /// This type listens for the end and does not enlist. A second participant would turn the database's commit into a two-phase commit, which
 /// PostgreSQL, for one, refuses by default.
 /// </summary>
+/// <param name="source">What the classes of the source share. The end of the transaction waits for the cluster for its SaveTimeout.</param>
 /// <param name="transaction">The transaction. Disposing its scope must not dispose this object.</param>
-/// <param name="name">The name of the source.</param>
 /// <param name="writer">Writes to the source.</param>
 /// <param name="forget">Removes a value from the cache, or all values for <see cref="AllKeys"/>.</param>
 /// <param name="missedKeys">Loads what the transaction has missed.</param>
-/// <param name="timeout">How long the end of the transaction waits for the cluster.</param>
-/// <param name="time">The clock.</param>
-/// <param name="logger">The node's log.</param>
 internal sealed class TransactionWrites(
+    SourceContext source,
     Transaction transaction,
-    string name,
     SourceWriter writer,
-    Func<string, CancellationToken, ValueTask> forget,
-    MissedKeys missedKeys,
-    TimeSpan timeout,
-    TimeProvider time,
-    ILogger logger
+    ForgetValue forget,
+    MissedKeys missedKeys
 )
 {
     /// <summary>
@@ -192,7 +185,7 @@ internal sealed class TransactionWrites(
         if (_hasEnded)
         {
             throw new TransactionAbortedException(
-                $"The ambient transaction has ended, for example by its time-out, so nothing was written to \"{name}\". "
+                $"The ambient transaction has ended, for example by its time-out, so nothing was written to \"{source.Name}\". "
                     + $"Begin a new transaction."
             );
         }
@@ -217,10 +210,10 @@ internal sealed class TransactionWrites(
         var status = end.Transaction!.TransactionInformation.Status;
         if (status != TransactionStatus.Aborted && _changed.Count + _deferred.Count > 0)
         {
-            using var limit = new TimeLimit(timeout, time);
+            using var limit = new TimeLimit(source.Options.SaveTimeout, source.Time);
             CommitWait.Wait(
                 TellClusterAsync(isCommitted: status == TransactionStatus.Committed, limit.Token),
-                timeout + BlockingWait.Grace
+                source.Options.SaveTimeout + BlockingWait.Grace
             );
 
             // Cancel explicitly, because the timer is late if the thread pool is starved. A value stored from now on could replace the
@@ -248,7 +241,7 @@ internal sealed class TransactionWrites(
     {
         if (!isCommitted && _deferred.Count > 0)
         {
-            Log.ValuesInDoubtDropped(logger, _deferred.Count, name);
+            Log.ValuesInDoubtDropped(source.Logger, _deferred.Count, source.Name);
         }
 
         // Run both concurrently, so that neither uses up the other's time.
@@ -267,7 +260,7 @@ internal sealed class TransactionWrites(
         catch (Exception exception)
         {
             // The open writes try again in the background. An exception from here would hide from the caller that it has committed.
-            Log.CommittedKeysNotForgotten(logger, name, exception);
+            Log.CommittedKeysNotForgotten(source.Logger, source.Name, exception);
         }
 
         async Task ForgetAsync(string key)
@@ -294,7 +287,7 @@ internal sealed class TransactionWrites(
 
         if (outcomes.Select(static outcome => outcome.Failure).OfType<Exception>().ToArray() is [var first, ..] failures)
         {
-            Log.CommittedValuesNotStored(logger, failures.Length, name, first);
+            Log.CommittedValuesNotStored(source.Logger, failures.Length, source.Name, first);
         }
 
         // Wait for back-pressure last, so that a slow database does not keep any value from being stored in the cluster.
@@ -320,7 +313,7 @@ internal sealed class TransactionWrites(
             catch (DistCacheUnavailableException exception) when (!limit.IsCancellationRequested)
             {
                 failure = exception;
-                await Task.Delay(RetryDelay, time, limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(RetryDelay, source.Time, limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
             catch (Exception exception)
             {
@@ -337,7 +330,7 @@ internal sealed class TransactionWrites(
             writer.InDoubt.Add(key);
         }
 
-        await Task.Delay(writer.InDoubt.Duration, time).ConfigureAwait(false);
+        await Task.Delay(writer.InDoubt.Duration, source.Time).ConfigureAwait(false);
         _ended.SetResult();
     }
 }

@@ -11,7 +11,7 @@ internal sealed class WritesInDoubt
     /// <summary>A short SaveTimeout does not make the database's commit end sooner.</summary>
     private static readonly TimeSpan ShortestDuration = TimeSpan.FromSeconds(30);
 
-    private readonly Func<string, CancellationToken, ValueTask> _forget;
+    private readonly ForgetValue _forget;
     private readonly KeyReminders _keys;
 
     /// <summary>
@@ -19,7 +19,7 @@ internal sealed class WritesInDoubt
     /// </summary>
     private readonly KeyReminders _overflow;
 
-    public WritesInDoubt(Func<string, CancellationToken, ValueTask> forget, TimeSpan saveTimeout, TimeProvider time)
+    public WritesInDoubt(ForgetValue forget, TimeSpan saveTimeout, TimeProvider time)
     {
         (_forget, Duration) = (forget, saveTimeout > ShortestDuration ? saveTimeout : ShortestDuration);
         _keys = new KeyReminders(ForgetAsync, FirstDelay, Duration, time);

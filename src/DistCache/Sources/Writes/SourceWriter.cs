@@ -2,12 +2,17 @@ using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Guarding;
-using Microsoft.Extensions.Logging;
 
 namespace DistCache.Sources;
 
 /// <summary>Saves one value to the database, or deletes one row, with the version of the write.</summary>
 internal delegate Task DatabaseWrite(CacheVersion version, CancellationToken cancellationToken);
+
+/// <summary>Writes the value of a record to the database, or deletes the row if the value is null.</summary>
+internal delegate Task SaveRecord(string key, ReadOnlyMemory<byte>? value, CacheVersion version, CancellationToken cancellationToken);
+
+/// <summary>Removes a value from the cache.</summary>
+internal delegate ValueTask ForgetValue(string key, CancellationToken cancellationToken);
 
 /// <summary>
 /// Writes to the database behind a <see cref="SourcedCache{TKey, TValue}"/>, and finishes what this node or a dead one began.
@@ -21,30 +26,19 @@ internal delegate Task DatabaseWrite(CacheVersion version, CancellationToken can
 /// </list>
 /// So at every moment the record, the cache or the database has the latest value, and every step is idempotent.
 /// </summary>
-/// <param name="name">The name of the source.</param>
+/// <param name="source">What the classes of the source share.</param>
 /// <param name="records">The records by key.</param>
 /// <param name="isAbsent">Whether a key certainly has no record.</param>
-/// <param name="save">Writes the value of a record to the database, or deletes the row if it is null.</param>
+/// <param name="save">Writes to the database.</param>
 /// <param name="forget">Removes a value from the cache.</param>
 /// <param name="self">The number that identifies this node in records.</param>
-/// <param name="options">How the source works.</param>
-/// <param name="time">The clock.</param>
-/// <param name="logger">The node's log.</param>
-/// <param name="maximumAtOnce">
-/// How many keys are written at the same time. A database has a limited number of connections, and the callers of the application need some
-/// too.
-/// </param>
 internal sealed class SourceWriter(
-    string name,
+    SourceContext source,
     IDistCache records,
     Func<string, ValueTask<bool>> isAbsent,
-    Func<string, ReadOnlyMemory<byte>?, CacheVersion, CancellationToken, Task> save,
-    Func<string, CancellationToken, ValueTask> forget,
-    Func<uint> self,
-    SourceOptions options,
-    TimeProvider time,
-    ILogger logger,
-    int maximumAtOnce = 16
+    SaveRecord save,
+    ForgetValue forget,
+    Func<uint> self
 )
 {
     /// <summary>How often a write-through tries to replace a record that nodes which write behind keep changing.</summary>
@@ -67,18 +61,17 @@ internal sealed class SourceWriter(
     /// <summary>When a node first looks for the record of a write-behind that threw.</summary>
     private static readonly TimeSpan FirstLookForRecord = TimeSpan.FromSeconds(2);
 
-    private readonly LogThrottle _lateSaves = new(TimeSpan.FromMinutes(1), time);
-    private readonly LogThrottle _uncachedValues = new(TimeSpan.FromMinutes(1), time);
+    private readonly LogThrottle _lateSaves = new(TimeSpan.FromMinutes(1), source.Time);
+    private readonly LogThrottle _uncachedValues = new(TimeSpan.FromMinutes(1), source.Time);
 
-    public UnfinishedWrites Unfinished =>
-        LazyInitializer.EnsureInitialized(ref field, () => new UnfinishedWrites(name, TryFinishAsync, time, logger, maximumAtOnce));
+    public UnfinishedWrites Unfinished => LazyInitializer.EnsureInitialized(ref field, () => new UnfinishedWrites(source, TryFinishAsync));
 
     public OpenWrites Open => LazyInitializer.EnsureInitialized(ref field, () => new OpenWrites(records, Unfinished, self));
 
     /// <summary>The number of keys that wait for the database on this node.</summary>
     public int Count => Unfinished.Count;
 
-    public WritesInDoubt InDoubt { get; } = new(forget, options.SaveTimeout, time);
+    public WritesInDoubt InDoubt { get; } = new(forget, source.Options.SaveTimeout, source.Time);
 
     /// <summary>
     /// Keeps looking for the record of a write-behind that threw. A leader that was cut off may have stored the record, and brings it back
@@ -86,7 +79,7 @@ internal sealed class SourceWriter(
     /// </summary>
     private KeyReminders LateRecords =>
         LazyInitializer.EnsureInitialized(ref field, () =>
-            new KeyReminders(LookForRecordAsync, FirstLookForRecord, AbandonedWrites.OldAge / 2, time)
+            new KeyReminders(LookForRecordAsync, FirstLookForRecord, AbandonedWrites.OldAge / 2, source.Time)
         );
 
     /// <summary>The last write of the key that the database may not have yet; null if there is none.</summary>
@@ -109,7 +102,7 @@ internal sealed class SourceWriter(
             var version = await records.SetAsync(key, record.ToBytes(), SourceRecord.Unlimited, cancellationToken).ConfigureAwait(false);
             var finished = Unfinished.FinishAsync(key, version);
             await forget(key, cancellationToken).ConfigureAwait(false);
-            return Unfinished.IsStopping || Count > options.MaximumPending ? finished : Task.CompletedTask;
+            return Unfinished.IsStopping || Count > source.Options.MaximumPending ? finished : Task.CompletedTask;
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or OperationCanceledException)
         {
@@ -127,9 +120,11 @@ internal sealed class SourceWriter(
     /// <param name="cancellationToken">Cancels the wait for another writer, and is passed on to the database.</param>
     public async ValueTask WriteThroughAsync(string key, DatabaseWrite write, Func<ValueTask>? update, CancellationToken cancellationToken)
     {
-        var held = await records.TryLockAsync(key, options.SaveTimeout, options.SaveTimeout, cancellationToken).ConfigureAwait(false)
+        var held = await records
+            .TryLockAsync(key, source.Options.SaveTimeout, source.Options.SaveTimeout, cancellationToken)
+            .ConfigureAwait(false)
             ?? throw new TimeoutException(
-                $"Another write of the same key to \"{name}\" has not ended within {options.SaveTimeout} (SaveTimeout). "
+                $"Another write of the same key to \"{source.Name}\" has not ended within {source.Options.SaveTimeout} (SaveTimeout). "
                     + $"Nothing was written."
             );
         await using (held.ConfigureAwait(false))
@@ -174,19 +169,21 @@ internal sealed class SourceWriter(
         {
             // Another node has written behind. A rollback must keep that value, and a commit must replace it, so it is saved first.
             var finished = Unfinished.FinishAsync(key);
-            await finished.WaitAsync(options.SaveTimeout, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await finished
+                .WaitAsync(source.Options.SaveTimeout, source.Time, cancellationToken)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
             if (!finished.IsCompleted)
             {
                 throw new TimeoutException(
-                    $"An earlier value of the key has not reached the database of \"{name}\" within {options.SaveTimeout} "
+                    $"An earlier value of the key has not reached the database of \"{source.Name}\" within {source.Options.SaveTimeout} "
                         + $"(SaveTimeout). Nothing was written."
                 );
             }
         }
 
         var wait = isRepeated ? TimeSpan.Zero : LockWaitInTransaction;
-        var held = await records.TryLockAsync(key, options.SaveTimeout, wait, cancellationToken).ConfigureAwait(false);
+        var held = await records.TryLockAsync(key, source.Options.SaveTimeout, wait, cancellationToken).ConfigureAwait(false);
         try
         {
             var (version, isPending) = await RecordAndSaveAsync(key, write, held, cancellationToken).ConfigureAwait(false);
@@ -276,7 +273,7 @@ internal sealed class SourceWriter(
             await forget(key, CancellationToken.None).ConfigureAwait(false);
             if (_uncachedValues.TryPass())
             {
-                Log.SavedValueNotCached(logger, name, exception);
+                Log.SavedValueNotCached(source.Logger, source.Name, exception);
             }
         }
     }
@@ -331,7 +328,7 @@ internal sealed class SourceWriter(
         }
 
         throw new DistCacheUnavailableException(
-            $"The write to \"{name}\" was rejected: other writes of the same key came between all {MaximumRecordAttempts} "
+            $"The write to \"{source.Name}\" was rejected: other writes of the same key came between all {MaximumRecordAttempts} "
                 + $"attempts. Nothing was written."
         );
     }
@@ -351,7 +348,7 @@ internal sealed class SourceWriter(
             await forget(key, CancellationToken.None).ConfigureAwait(false);
         }
 
-        var held = await records.TryLockAsync(key, options.SaveTimeout).ConfigureAwait(false);
+        var held = await records.TryLockAsync(key, source.Options.SaveTimeout).ConfigureAwait(false);
         if (held is null)
         {
             if (!Unfinished.IsStopping)
@@ -439,7 +436,7 @@ internal sealed class SourceWriter(
         CancellationToken cancellationToken
     )
     {
-        using var unlocked = held is null ? new TimeLimit(options.SaveTimeout, time) : null;
+        using var unlocked = held is null ? new TimeLimit(source.Options.SaveTimeout, source.Time) : null;
         var timeout = held?.Lost ?? unlocked!.Token;
         using var end = CancellationTokenSource.CreateLinkedTokenSource(timeout, cancellationToken);
         var saving = write(end.Token);
@@ -451,7 +448,7 @@ internal sealed class SourceWriter(
         catch (OperationCanceledException) when (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
         {
             throw new TimeoutException(
-                $"The database of \"{name}\" has not answered within {options.SaveTimeout} (SaveTimeout). "
+                $"The database of \"{source.Name}\" has not answered within {source.Options.SaveTimeout} (SaveTimeout). "
                     + $"Whether it has the value is unknown."
             );
         }
@@ -460,10 +457,12 @@ internal sealed class SourceWriter(
             if (hasCaller && !saving.IsCompleted)
             {
                 // The save has the caller's own object, which the caller may change as soon as its call has ended.
-                await saving.WaitAsync(TimeToCancel, time, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await saving
+                    .WaitAsync(TimeToCancel, source.Time, CancellationToken.None)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 if (!saving.IsCompleted && _lateSaves.TryPass())
                 {
-                    Log.SaveOutlivesItsCall(logger, name);
+                    Log.SaveOutlivesItsCall(source.Logger, source.Name);
                 }
             }
 
@@ -486,7 +485,7 @@ internal sealed class SourceWriter(
     {
         try
         {
-            return options.GiveUp?.Invoke(new SourceFailure(name, key, attempt, exception)) == true;
+            return source.Options.GiveUp?.Invoke(new SourceFailure(source.Name, key, attempt, exception)) == true;
         }
         catch (Exception)
         {

@@ -1,24 +1,20 @@
 using DistCache.Diagnostics;
 using DistCache.Guarding;
 using DistCache.Protocol;
-using Microsoft.Extensions.Logging;
 
 namespace DistCache.Sources;
 
 /// <summary>The keys of a source that this node has to finish in the background. Each key is tried until an attempt succeeds.</summary>
-/// <param name="name">The name of the source.</param>
+/// <param name="source">What the classes of the source share.</param>
 /// <param name="attempt">Finishes the recorded write of a key. False if it must be tried again.</param>
-/// <param name="time">The clock.</param>
-/// <param name="logger">The node's log.</param>
-/// <param name="maximumAtOnce">How many attempts run at the same time.</param>
-internal sealed class UnfinishedWrites(
-    string name,
-    Func<string, Finish, Task<bool>> attempt,
-    TimeProvider time,
-    ILogger logger,
-    int maximumAtOnce
-)
+internal sealed class UnfinishedWrites(SourceContext source, Func<string, Finish, Task<bool>> attempt)
 {
+    /// <summary>
+    /// How many keys are written at the same time. A database has a limited number of connections, and the callers of the application need
+    /// some too.
+    /// </summary>
+    private const int MaximumAtOnce = 16;
+
     /// <summary>The delay between a write and its first attempt.</summary>
     private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(1);
 
@@ -27,10 +23,10 @@ internal sealed class UnfinishedWrites(
 
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Finish> _unfinished = [];
-#pragma warning disable RS0030 // Each wait goes through time.Rejoin.
-    private readonly SemaphoreSlim _places = new(maximumAtOnce);
+#pragma warning disable RS0030 // Each wait goes through Rejoin.
+    private readonly SemaphoreSlim _places = new(MaximumAtOnce);
 #pragma warning restore RS0030
-    private readonly LogThrottle _failures = new(TimeSpan.FromMinutes(1), time);
+    private readonly LogThrottle _failures = new(TimeSpan.FromMinutes(1), source.Time);
     private volatile bool _isStopping;
     private volatile bool _hasEnded;
 
@@ -60,21 +56,21 @@ internal sealed class UnfinishedWrites(
         {
             if (_unfinished.TryGetValue(key, out var running))
             {
-                return time.Rejoin(running.AddWaiterLocked(written, mustForget));
+                return source.Time.Rejoin(running.AddWaiterLocked(written, mustForget));
             }
 
             _unfinished[key] = finish = new Finish();
             finished = finish.AddWaiterLocked(written, mustForget);
         }
 
-        Metrics.PendingWritesChanged(name, 1);
+        Metrics.PendingWritesChanged(source.Name, 1);
 
         using (Guard.DetachFromCaller())
         {
             new GuardedJob(() => RunAsync(key, finish)).Run();
         }
 
-        return time.Rejoin(finished);
+        return source.Time.Rejoin(finished);
     }
 
     /// <summary>Waits until all writes that this node has begun so far are finished.</summary>
@@ -86,7 +82,7 @@ internal sealed class UnfinishedWrites(
             all = [.. _unfinished.Values.Select(static finish => (finish.Later ?? finish.Current)?.Task ?? Task.CompletedTask)];
         }
 
-        await Task.WhenAll(all.Select(time.Rejoin)).WaitAsync(cancellationToken).ConfigureAwait(false);
+        await Task.WhenAll(all.Select(source.Time.Rejoin)).WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>The node is about to leave. All keys are tried at once, and from now on each caller waits for the database.</summary>
@@ -109,7 +105,7 @@ internal sealed class UnfinishedWrites(
     private async Task RunAsync(string key, Finish finish)
     {
         // Leaves the caller's thread. The next write of the same key may come meanwhile.
-        await Task.Delay(Rest, time).ConfigureAwait(false);
+        await Task.Delay(Rest, source.Time).ConfigureAwait(false);
         while (true)
         {
             if (_hasEnded)
@@ -120,12 +116,12 @@ internal sealed class UnfinishedWrites(
                     _unfinished.Remove(key);
                 }
 
-                Metrics.PendingWritesChanged(name, -1);
+                Metrics.PendingWritesChanged(source.Name, -1);
                 return;
             }
 
             var isDone = false;
-            await time.Rejoin(_places.WaitAsync()).ConfigureAwait(false);
+            await source.Time.Rejoin(_places.WaitAsync()).ConfigureAwait(false);
             lock (_lock)
             {
                 finish.BeginAttemptLocked();
@@ -139,7 +135,7 @@ internal sealed class UnfinishedWrites(
             {
                 if (_failures.TryPass())
                 {
-                    Log.SourceFailed(logger, name, Count, exception);
+                    Log.SourceFailed(source.Logger, source.Name, Count, exception);
                 }
             }
             finally
@@ -164,7 +160,7 @@ internal sealed class UnfinishedWrites(
             }
         }
 
-        Metrics.PendingWritesChanged(name, -1);
+        Metrics.PendingWritesChanged(source.Name, -1);
         finish.Current?.SetResult();
     }
 
@@ -175,7 +171,7 @@ internal sealed class UnfinishedWrites(
         lock (_lock)
         {
             var delay = (_isStopping ? DelaysAtStop : Delays).DelayAfter(finish.Retries);
-            finish.Sleep = time.CreateGuardedTimer(_ => woken.TrySetResult(), null, delay, Timeout.InfiniteTimeSpan);
+            finish.Sleep = source.Time.CreateGuardedTimer(_ => woken.TrySetResult(), null, delay, Timeout.InfiniteTimeSpan);
             finish.Retries++;
         }
 
