@@ -1,9 +1,6 @@
 using DistCache.Engine;
-using DistCache.Protocol;
-using DistCache.Routing;
 using DistCache.Sources;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Microsoft.Extensions.Options;
 
 namespace DistCache.Hosting;
 
@@ -13,149 +10,71 @@ namespace DistCache.Hosting;
 /// out of service.
 /// </summary>
 internal sealed class NodeHealthCheck(
-    NodeContext node,
-    IEntries entries,
-    ITopology topology,
-    MembershipLink membership,
-    RestartPart restart,
-    LockPart locks,
-    IPeerTransport transport,
-    ImbalanceDetector imbalance,
     NodeLife life,
-    IEnumerable<ISource> sources,
-    IOptions<DistCacheOptions> options
+    ITopology topology,
+    ClusterHealth cluster,
+    OwnHealth own,
+    SingletonHealth singletonHealth,
+    IEnumerable<ISource> sources
 ) : IHealthCheck
 {
     public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
+        var phase = life.Phase;
         var reading = topology.ReadStatistics();
         var alive = reading.Members.Count(member => member == MemberState.Alive);
-        var routing = node.Routing.Current;
-        var servers = routing.View.Servers.Count(static server => server.State == MemberState.Alive);
-        var dead = routing.View.DeadServers.Count();
-        var needed = routing.MinimumMembers(options.Value.Replication);
-        var isOnlyServer = servers == 1 && !routing.IsClient;
-        var kind = alive == servers ? "member" : "server";
-        var (status, description) = life.Phase switch
-        {
-            NodePhase.Starting => (
-                context.Registration.FailureStatus,
-                restart.WarmStart?.Progress is { } progress
-                    ? $"The node has not joined yet: it {progress}."
-                    : "The node has not joined yet."
-            ),
-            NodePhase.PortTaken => (context.Registration.FailureStatus, $"The node has not joined yet: {life.PortProblem}"),
-            NodePhase.Leaving => (context.Registration.FailureStatus, "The node is leaving or has left."),
-            NodePhase.Unused => (HealthStatus.Healthy, "No node runs here: the application uses another cache."),
-            NodePhase.Replaced => (
-                HealthStatus.Degraded,
-                "This service provider has no node: a provider with other settings has replaced it."
-            ),
-            _ when ClientLog.FindProblem(routing, membership) is { } lack => (HealthStatus.Degraded, lack),
-            _ when FindWaitForFiles() is { } wait => (HealthStatus.Degraded, wait),
-            _ when isOnlyServer
-                    && (options.Value.Cluster.Seeds.Count > 0 || options.Value.Cluster.SeedFinder is not null)
-                    && membership.Current?.SeedProblem is { } problem => (
-                HealthStatus.Degraded,
-                $"No other {kind} is alive, although seeds are configured. {problem}"
-            ),
-            _ when FindRefusal(routing) is { } refusal => (HealthStatus.Degraded, refusal),
-            _ when isOnlyServer && dead > 0 => (
-                HealthStatus.Degraded,
-                $"No other {kind} is alive. {dead} did not respond and were declared dead."
-            ),
-            _ when servers < needed => (HealthStatus.Degraded, $"{servers} {kind}s are alive; writes are rejected below {needed}."),
-            _ when reading.ImportingSlots > 0 => (
-                HealthStatus.Degraded,
-                $"{reading.ImportingSlots} slots are still being imported from other members."
-            ),
-            _ => (HealthStatus.Healthy, $"{alive} members are alive."),
-        };
-        if (life.Phase != NodePhase.Leaving && Join(FindPersistenceProblem(), node.Store.Tier?.Problem) is { } diskProblem)
-        {
-            if (status == HealthStatus.Healthy)
-            {
-                status = HealthStatus.Degraded;
-                description = diskProblem;
-            }
-            else
-            {
-                description += $" {diskProblem}";
-            }
-        }
+        var (status, summary) = Summarize(phase, context.Registration.FailureStatus, alive, reading.ImportingSlots);
+        var diskProblem = phase == NodePhase.Leaving ? null : own.DiskProblem;
+        var lockProblem = phase == NodePhase.Leaving ? null : own.LockProblem;
+        var problems = Join(diskProblem, lockProblem, phase == NodePhase.Unused ? null : own.SecurityProblem);
 
-        if (
-            life.Phase != NodePhase.Leaving
-            && locks.Majority.Describe() is { } voters
-            && Join(voters.Problem, voters.Warning) is { } lockProblem
-        )
-        {
-            status = status == HealthStatus.Healthy ? HealthStatus.Degraded : status;
-            description += $" {lockProblem}";
-        }
-
-        if (
-            options.Value.Cluster.Listen is not null
-            && life.Phase != NodePhase.Unused
-            && new PeerSecurity(options.Value).UnfinishedChange is { } change
-        )
-        {
-            status = status == HealthStatus.Healthy ? HealthStatus.Degraded : status;
-            description += $" {change}";
-        }
-
-        var waiting = string.Join(
-            ", ",
-            sources.Where(static source => source.Writer.Count > 0).Select(static source => $"{source.Writer.Count} keys of {source.Name}")
-        );
-        description += waiting.Length == 0 ? "" : $" Waiting for the database: {waiting}.";
-        description += imbalance.Problem is { } figures ? $" Uneven load: this node has {figures}." : "";
+        // A problem of the disk takes the place of a summary that says that all is well.
+        var lead = status == HealthStatus.Healthy && diskProblem is not null ? null : summary;
+        var description = Join(lead, problems, DescribePendingWrites(), own.UnevenLoad);
+        var hasProblem = problems is not null;
         var data = new Dictionary<string, object>
         {
             ["node"] = reading.Node,
             ["members"] = alive,
             ["slotsToTakeOver"] = reading.ImportingSlots,
         };
-        if (life.Caches.Singletons.ToArray() is [_, ..] singletons && life.Phase != NodePhase.Starting)
+        if (life.Caches.Singletons.ToArray() is [_, ..] singletons && phase != NodePhase.Starting)
         {
-            var (text, nodes) = await SingletonHealth.DescribeAsync(singletons, entries, topology, cancellationToken).ConfigureAwait(false);
+            var (text, nodes) = await singletonHealth.DescribeAsync(singletons, cancellationToken).ConfigureAwait(false);
             description += text;
             data["singletons"] = nodes;
-            if (status == HealthStatus.Healthy && singletons.Any(static runner => runner.Problem is not null))
-            {
-                status = HealthStatus.Degraded;
-            }
+            hasProblem |= singletons.Any(static runner => runner.Problem is not null);
         }
 
+        status = status == HealthStatus.Healthy && hasProblem ? HealthStatus.Degraded : status;
         return new HealthCheckResult(status, description, exception: null, data);
     }
 
-    /// <summary>
-    /// Says why peers keep refusing this node. Seeds count if they are at least as many as this node's servers, so that one node with a
-    /// wrong secret does not degrade all the others.
-    /// </summary>
-    private string? FindRefusal(RoutingSnapshot routing)
-    {
-        var members = RefusalsOf(routing.Others.Select(static member => member.Address));
-        var seeds = RefusalsOf(membership.Current?.RejectingSeeds ?? []);
-        return members.Length > 0 ? $"{members.Length} of the other members keep refusing connections of this node. {members[0]}"
-            : seeds.Length >= Math.Max(1, routing.LiveServers.Length)
-                ? $"{seeds.Length} of the seeds keep refusing this node, so it shares no entry with them. {seeds[0]}"
-            : null;
+    /// <summary>Joins the sentences that are not null; null if there are none.</summary>
+    public static string? Join(params string?[] sentences) => string.Join(' ', sentences.OfType<string>()) is [_, ..] text ? text : null;
 
-        string[] RefusalsOf(IEnumerable<PeerAddress> addresses) => [.. addresses.Select(transport.FindRefusal).OfType<string>()];
-    }
-
-    private string? FindPersistenceProblem() =>
-        restart.DiskLog switch
+    private (HealthStatus Status, string Summary) Summarize(NodePhase phase, HealthStatus failure, int alive, int importingSlots) =>
+        phase switch
         {
-            { Problem: { } problem } => $"Entries are not written to Persistence.Folder: {problem}.",
-            { Stall: { } stall } => $"Changes wait to be written to Persistence.Folder: {stall}.",
-            _ => null,
+            NodePhase.Starting when own.StartProgress is { } progress => (failure, $"The node has not joined yet: it {progress}."),
+            NodePhase.Starting => (failure, "The node has not joined yet."),
+            NodePhase.PortTaken => (failure, $"The node has not joined yet: {life.PortProblem}"),
+            NodePhase.Leaving => (failure, "The node is leaving or has left."),
+            NodePhase.Unused => (HealthStatus.Healthy, "No node runs here: the application uses another cache."),
+            NodePhase.Replaced => (
+                HealthStatus.Degraded,
+                "This service provider has no node: a provider with other settings has replaced it."
+            ),
+            _ when cluster.FindProblem(alive, importingSlots) is { } problem => (HealthStatus.Degraded, problem),
+            _ => (HealthStatus.Healthy, $"{alive} members are alive."),
         };
 
-    /// <summary>Says which saved files the cluster waits for; null if it lacks none that matter.</summary>
-    private string? FindWaitForFiles() => Join(restart.WarmStart?.Wait, restart.Roster.Refusal);
-
-    private static string? Join(params string?[] problems) => string.Join(' ', problems.OfType<string>()) is [_, ..] text ? text : null;
+    private string? DescribePendingWrites()
+    {
+        var waiting = string.Join(
+            ", ",
+            sources.Where(static source => source.Writer.Count > 0).Select(static source => $"{source.Writer.Count} keys of {source.Name}")
+        );
+        return waiting.Length == 0 ? null : $"Waiting for the database: {waiting}.";
+    }
 }

@@ -46,17 +46,12 @@ public static class DistCacheHealthChecksBuilderExtensions
         var node = services.GetRequiredService<Node>();
         var engine = node.Engine;
         return new NodeHealthCheck(
-            engine.Context,
-            engine.Entries,
-            engine.Topology,
-            engine.Membership,
-            engine.Restart,
-            engine.Locks,
-            engine.Seams.Transport,
-            node.Imbalance,
             services.GetRequiredService<NodeLife>(),
-            services.GetServices<ISource>(),
-            Options.Options.Create(node.Options)
+            engine.Topology,
+            new ClusterHealth(engine.Context, engine.Membership, engine.Restart, engine.Seams.Transport, node.Options),
+            new OwnHealth(engine.Context, engine.Restart, engine.Locks, node.Imbalance, node.Options),
+            new SingletonHealth(engine.Entries, engine.Topology),
+            services.GetServices<ISource>()
         );
     }
 }

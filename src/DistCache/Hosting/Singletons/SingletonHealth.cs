@@ -9,7 +9,7 @@ namespace DistCache.Hosting;
 /// <summary>
 /// Finds out on which nodes the cluster singletons run, for the health check. The lock of a service names its holder's node.
 /// </summary>
-internal static class SingletonHealth
+internal sealed class SingletonHealth(IEntries entries, ITopology topology)
 {
     /// <summary>A readiness probe usually has 1 s, and must not fail because the owner of a lock is slow.</summary>
     private static readonly TimeSpan Limit = TimeSpan.FromMilliseconds(200);
@@ -17,15 +17,13 @@ internal static class SingletonHealth
     private static readonly (string? Node, string Sentence) Unknown = (null, "may be running, but a node did not answer in time");
 
     /// <summary>One sentence for each service, and the names of the nodes by service for those that run.</summary>
-    public static async Task<(string Text, Dictionary<string, string> Nodes)> DescribeAsync(
+    public async Task<(string Text, Dictionary<string, string> Nodes)> DescribeAsync(
         IReadOnlyList<SingletonRunner> runners,
-        IEntries entries,
-        ITopology topology,
         CancellationToken cancellationToken
     )
     {
         using var limit = new TimeLimit(Limit, linked: cancellationToken);
-        var places = await Task.WhenAll(runners.Select(runner => FindAsync(runner, entries, topology, limit.Token))).ConfigureAwait(false);
+        var places = await Task.WhenAll(runners.Select(runner => FindAsync(runner, limit.Token))).ConfigureAwait(false);
         var (text, nodes) = (new StringBuilder(), new Dictionary<string, string>());
         foreach (var (runner, (node, sentence)) in runners.Zip(places))
         {
@@ -40,12 +38,7 @@ internal static class SingletonHealth
         return (text.ToString(), nodes);
     }
 
-    private static async Task<(string? Node, string Sentence)> FindAsync(
-        SingletonRunner runner,
-        IEntries entries,
-        ITopology topology,
-        CancellationToken limit
-    )
+    private async Task<(string? Node, string Sentence)> FindAsync(SingletonRunner runner, CancellationToken limit)
     {
         if (runner.Term is { Lost.IsCancellationRequested: false })
         {
@@ -54,7 +47,7 @@ internal static class SingletonHealth
 
         try
         {
-            return await AskHolderAsync(runner.Registration, entries, topology, limit).ConfigureAwait(false);
+            return await AskHolderAsync(runner.Registration, limit).ConfigureAwait(false);
         }
         catch (OperationCanceledException)
         {
@@ -63,12 +56,7 @@ internal static class SingletonHealth
     }
 
     /// <summary>The holder of the lock's entry is asked too, because it may still be waiting for the members to confirm the lock.</summary>
-    private static async Task<(string? Node, string Sentence)> AskHolderAsync(
-        SingletonRegistration service,
-        IEntries entries,
-        ITopology topology,
-        CancellationToken limit
-    )
+    private async Task<(string? Node, string Sentence)> AskHolderAsync(SingletonRegistration service, CancellationToken limit)
     {
         var key = KeySpaces.SingletonLock.KeyOf(Encoding.UTF8.GetBytes(service.Name));
         var read = await entries.ReadAsync(key, new ReadMode { WithValue = true, IsPassive = true }, limit).ConfigureAwait(false);
