@@ -6,18 +6,9 @@ using DistCache.Routing;
 namespace DistCache.Messaging;
 
 /// <summary>Sends envelopes to members, through one <see cref="Outbox"/> for each. <see cref="BatchOrder"/> is the receiving end.</summary>
-/// <param name="routingManager">Has the members.</param>
-/// <param name="peerClient">Carries the batches.</param>
+/// <param name="context">What the classes of the node share.</param>
 /// <param name="acceptHere">Takes an envelope that this node sends to itself. Returns false if it finds no subscriber.</param>
-/// <param name="time">The clock.</param>
-/// <param name="timeout">How long a member may take to confirm a batch.</param>
-internal sealed class EnvelopeSender(
-    RoutingManager routingManager,
-    PeerClient peerClient,
-    Func<NodeIdentity, Envelope, bool> acceptHere,
-    TimeProvider time,
-    TimeSpan timeout
-)
+internal sealed class EnvelopeSender(NodeContext context, Func<NodeIdentity, Envelope, bool> acceptHere)
 {
     private static readonly PeerFault NoMember = new(FaultKind.Unreachable, "The receiver is no member any more.");
     private static readonly PeerFault EarlierRelease = new(FaultKind.Unsupported, "The receiver runs an earlier release.");
@@ -34,18 +25,18 @@ internal sealed class EnvelopeSender(
     public long? FindFirstUnderWay(NodeIdentity to) => _outboxes.GetValueOrDefault(to)?.FindFirstUnderWay();
 
     /// <summary>The member with this identity, while it is live.</summary>
-    public Member? Find(NodeIdentity identity) => Find(identity, routingManager.Current);
+    public Member? Find(NodeIdentity identity) => Find(identity, context.Routing.Current);
 
     /// <summary>Sends an envelope after all that were posted for the member before. Its memory must not change any more.</summary>
     public Task<Delivery> PostAsync(NodeIdentity to, Envelope envelope)
     {
-        var self = routingManager.Current.View.Self;
+        var self = context.Routing.Current.View.Self;
         if (to.Name == self.Name)
         {
             return Task.FromResult(acceptHere(to, envelope) ? Delivery.Received : Delivery.Unheard);
         }
 
-        return time.Rejoin((_outboxes.TryGetValue(to, out var outbox) ? outbox : AddOutbox(to)).Post(envelope));
+        return context.SystemTime.Rejoin((_outboxes.TryGetValue(to, out var outbox) ? outbox : AddOutbox(to)).Post(envelope));
     }
 
     private static Member? Find(NodeIdentity identity, RoutingSnapshot routing) =>
@@ -58,12 +49,12 @@ internal sealed class EnvelopeSender(
             _outboxes.TryRemove(unused);
         }
 
-        return _outboxes.GetOrAdd(to, new Outbox(envelopes => SendAsync(to, envelopes), time));
+        return _outboxes.GetOrAdd(to, new Outbox(envelopes => SendAsync(to, envelopes), context.SystemTime));
     }
 
     private async ValueTask<PeerReply> SendAsync(NodeIdentity to, IReadOnlyList<Envelope> envelopes)
     {
-        var routing = routingManager.Current;
+        var routing = context.Routing.Current;
         if (Find(to, routing) is not { } member)
         {
             return NoMember;
@@ -74,9 +65,11 @@ internal sealed class EnvelopeSender(
             // Before the first handshake the features are unknown, and an earlier release refuses the batch.
             var batch = new EnvelopesRequest(routing.View.Self.Record.Identity, to.Name, Interlocked.Increment(ref _batches), envelopes);
             var reply =
-                peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Envelopes) == false
+                context.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Envelopes) == false
                     ? EarlierRelease
-                    : await peerClient.SendAsync(member, batch, routing, timeout, CancellationToken.None).ConfigureAwait(false);
+                    : await context
+                        .PeerClient.SendAsync(member, batch, routing, context.Replication.Timeout, CancellationToken.None)
+                        .ConfigureAwait(false);
             return reply is PeerFault { Kind: FaultKind.Unsupported }
                 ? await PublishSinglyAsync(member, batch, routing).ConfigureAwait(false)
                 : reply;
@@ -96,7 +89,9 @@ internal sealed class EnvelopeSender(
                 batch
                     .Envelopes.Where(static envelope => envelope.Kind == EnvelopeKind.Published)
                     .Select(envelope => new PublishRequest(batch.Sender, envelope.Number, envelope.ChannelName, envelope.Data))
-                    .Select(request => peerClient.SendAsync(member, request, routing, timeout, CancellationToken.None).AsTask())
+                    .Select(request =>
+                        context.PeerClient.SendAsync(member, request, routing, context.Replication.Timeout, CancellationToken.None).AsTask()
+                    )
             )
             .ConfigureAwait(false);
         return Array.Find(replies, static reply => reply is PeerFault) ?? EarlierRelease;

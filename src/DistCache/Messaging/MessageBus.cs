@@ -58,17 +58,10 @@ internal sealed class MessageBus
         _silentClients = silentClients;
         _callbacks = new CallbackQueue(time);
         _overflowLog = new LogThrottle(TimeSpan.FromMinutes(1), time);
-        _sender = new EnvelopeSender(
-            routingManager,
-            peerClient,
-            (from, envelope) => _receiver!.Accept(from, envelope, isBorrowed: false),
-            time,
-            timeout
-        );
-
+        _sender = new EnvelopeSender(context, (from, envelope) => _receiver!.Accept(from, envelope, isBorrowed: false));
         _outgoing = new OutgoingRequests(_sender, time);
         _incoming = new IncomingRequests(_sender, time);
-        _feed = new WrittenKeyFeed(_routingManager, _peerClient, time);
+        _feed = new WrittenKeyFeed(context);
         _losses = new LossDetector(context, absenceProbe, () => !_watches.IsEmpty, () => ReportLoss(_channels), () => ReportLoss(_watches));
         _listeners = new ChannelListeners(logger);
         _receiver = new EnvelopeReceiver(_channels, _listeners, _losses, _sender, _incoming, _outgoing, () => IsStopped);

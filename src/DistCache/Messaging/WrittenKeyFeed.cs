@@ -8,7 +8,7 @@ namespace DistCache.Messaging;
 /// Reports the keys that callers on this node have written to the members that watch keys. One request carries several keys. While no
 /// member watches, a write only checks a flag.
 /// </summary>
-internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient peerClient, TimeProvider time)
+internal sealed class WrittenKeyFeed(NodeContext context)
 {
     /// <summary>
     /// A member that watches asks for the last numbers each second. A member that has not asked for this long no longer counts as a
@@ -97,7 +97,7 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
         {
             if (watches)
             {
-                _watchers[member] = time.GetTimestamp();
+                _watchers[member] = context.SystemTime.GetTimestamp();
                 _isWatched = true;
             }
 
@@ -130,17 +130,17 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
         while (TakeNext() is var (request, watchers))
         {
             // Does not wait for the replies: a silent watcher must not delay the others. That watcher later detects the gap in the numbers.
-            foreach (var member in routingManager.Current.LiveMembers)
+            foreach (var member in context.Routing.Current.LiveMembers)
             {
                 if (watchers.Contains(member.Record.Identity))
                 {
-                    peerClient.SendAsync(member.Address, request, SendTimeout, CancellationToken.None).AsTask().Forget();
+                    context.PeerClient.SendAsync(member.Address, request, SendTimeout, CancellationToken.None).AsTask().Forget();
                 }
             }
 
             if (Volatile.Read(ref _waitingBytes) < RequestBytes)
             {
-                await Task.Delay(Interval, time).ConfigureAwait(false);
+                await Task.Delay(Interval, context.SystemTime).ConfigureAwait(false);
             }
         }
     }
@@ -149,7 +149,7 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
     {
         lock (_lock)
         {
-            foreach (var (member, _) in _watchers.Where(watcher => time.GetElapsedTime(watcher.Value) > WatchLease).ToArray())
+            foreach (var (member, _) in _watchers.Where(watcher => context.SystemTime.GetElapsedTime(watcher.Value) > WatchLease).ToArray())
             {
                 _watchers.Remove(member);
             }
@@ -175,7 +175,7 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
             }
 
             return (
-                new KeysChangedRequest(routingManager.Current.View.Self.Record.Identity, ++_number, keys, prefixes),
+                new KeysChangedRequest(context.Routing.Current.View.Self.Record.Identity, ++_number, keys, prefixes),
                 [.. _watchers.Keys]
             );
         }

@@ -17,7 +17,7 @@ namespace DistCache.Near;
 /// </list>
 /// The lease is renewed only while it is used.
 /// </summary>
-internal sealed class ClearLease(RoutingManager routingManager, PeerClient peerClient, TimeProvider time, Timeouts timeouts)
+internal sealed class ClearLease(NodeContext context)
 {
     private readonly Lock _lock = new();
 
@@ -50,7 +50,7 @@ internal sealed class ClearLease(RoutingManager routingManager, PeerClient peerC
         for (var attempt = 0; attempt < 2 && timestamp >= Volatile.Read(ref _end); attempt++)
         {
             Renew(isForced: attempt > 0 && Volatile.Read(ref _renewal).IsCompleted);
-            await time.Rejoin(Volatile.Read(ref _renewal)).WaitAsync(cancellationToken).ConfigureAwait(false);
+            await context.Time.Rejoin(Volatile.Read(ref _renewal)).WaitAsync(cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -59,7 +59,7 @@ internal sealed class ClearLease(RoutingManager routingManager, PeerClient peerC
     /// </summary>
     public void FollowServers()
     {
-        if (routingManager.Current is { IsClient: true } routing && Interlocked.Exchange(ref _epoch, routing.Epoch) != routing.Epoch)
+        if (context.Routing.Current is { IsClient: true } routing && Interlocked.Exchange(ref _epoch, routing.Epoch) != routing.Epoch)
         {
             foreach (var gone in _applied.Keys.Where(server => !routing.Knows(server)))
             {
@@ -75,13 +75,13 @@ internal sealed class ClearLease(RoutingManager routingManager, PeerClient peerC
         var done = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         lock (_lock)
         {
-            if (!isForced && time.GetTimestamp() < _renewAt)
+            if (!isForced && context.Time.GetTimestamp() < _renewAt)
             {
                 return;
             }
 
             _renewal = done.Task;
-            Volatile.Write(ref _renewAt, time.After(timeouts.Lease / 2));
+            Volatile.Write(ref _renewAt, context.Time.After(context.Replication.Timeouts.Lease / 2));
         }
 
         using var detached = Guard.DetachFromCaller();
@@ -93,7 +93,7 @@ internal sealed class ClearLease(RoutingManager routingManager, PeerClient peerC
         try
         {
             // A server outside the slot map may be unknown to the member that clears.
-            var routing = routingManager.Current;
+            var routing = context.Routing.Current;
             var servers = routing.OtherServers.Where(server => routing.SlotMap.IndexOf(server.Name) >= 0);
             await Task.WhenAll(servers.Select(server => AskAsync(server, routing.View.Self.Record.Identity, done))).ConfigureAwait(false);
         }
@@ -105,13 +105,17 @@ internal sealed class ClearLease(RoutingManager routingManager, PeerClient peerC
 
     private async Task AskAsync(Member server, NodeIdentity self, TaskCompletionSource done)
     {
-        var lease = new ClearLeaseTerms(self, server.Record.Identity, (int)Math.Ceiling(timeouts.LeaseAtPrimary.TotalMilliseconds));
+        var lease = new ClearLeaseTerms(
+            self,
+            server.Record.Identity,
+            (int)Math.Ceiling(context.Replication.Timeouts.LeaseAtPrimary.TotalMilliseconds)
+        );
         for (var isComplete = false; !isComplete; )
         {
-            var end = time.After(timeouts.Lease);
+            var end = context.Time.After(context.Replication.Timeouts.Lease);
             var request = new ClearedRequest(_applied.GetValueOrDefault(lease.Server)) { Lease = lease };
-            var reply = await peerClient
-                .SendAsync(server.Address, request, timeouts.PrimaryReply, CancellationToken.None)
+            var reply = await context
+                .PeerClient.SendAsync(server.Address, request, context.Replication.Timeouts.PrimaryReply, CancellationToken.None)
                 .ConfigureAwait(false);
             if (reply is not ClearedReply page)
             {

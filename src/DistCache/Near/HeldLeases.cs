@@ -26,7 +26,7 @@ internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement
     private uint _lastGeneration;
 
     /// <summary>A client needs this lease too, because a clear sends no drops.</summary>
-    public ClearLease Clears { get; } = new(context.Routing, context.PeerClient, context.Time, context.Replication.Timeouts);
+    public ClearLease Clears { get; } = new(context);
 
     /// <summary>The generation of the tickets for entries that this node leads.</summary>
     public uint OwnGeneration(RoutingSnapshot routing) => LeasesOf(routing).Generation;

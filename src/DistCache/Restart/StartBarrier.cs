@@ -8,7 +8,7 @@ namespace DistCache.Restart;
 /// Keeps a node from answering while other members still read their saved entries. Until then "not found" would be wrong, and callers would
 /// overwrite entries that are not restored yet.
 /// </summary>
-internal sealed class StartBarrier(RoutingManager routingManager, PeerClient peerClient, TimeProvider time, bool hasFolder)
+internal sealed class StartBarrier(NodeContext context, bool hasFolder)
 {
     /// <summary>How often the other members are asked.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
@@ -34,14 +34,14 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
     private long? _silentSince;
 
     /// <summary>A member did not answer when it was last asked, and is still waited for.</summary>
-    public bool IsReplyAwaited => _silentSince is { } since && time.GetElapsedTime(since) < SilenceTimeout;
+    public bool IsReplyAwaited => _silentSince is { } since && context.SystemTime.GetElapsedTime(since) < SilenceTimeout;
 
     /// <summary>Completes when all members have read what they saved, and are in the slot map.</summary>
     /// <param name="hasRead">This node has read something.</param>
     /// <param name="cancellationToken">Ends the start.</param>
     public async Task WaitAsync(bool hasRead, CancellationToken cancellationToken)
     {
-        var startedAt = time.GetTimestamp();
+        var startedAt = context.SystemTime.GetTimestamp();
         long? haveAllReadAt = null;
         while (true)
         {
@@ -52,18 +52,22 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
                 || (IsReplyAwaited && !IsAnyRunning(others) && IsAnyFolderKnown());
 
             // A member ends its wait for its own check by itself, and the time for reading begins after the check.
-            startedAt = others.Any(static other => other.State is { IsChecking: true }) ? time.GetTimestamp() : startedAt;
-            if (!isAnyBusy || time.GetElapsedTime(startedAt) > ReadTimeout)
+            startedAt = others.Any(static other => other.State is { IsChecking: true }) ? context.SystemTime.GetTimestamp() : startedAt;
+            if (!isAnyBusy || context.SystemTime.GetElapsedTime(startedAt) > ReadTimeout)
             {
-                haveAllReadAt ??= time.GetTimestamp();
+                haveAllReadAt ??= context.SystemTime.GetTimestamp();
                 var isAnythingRead = hasRead || others.Any(static other => other.State?.Phase == StartPhase.Read);
-                if (!isAnythingRead || HasAll(routingManager.Current) || time.GetElapsedTime(haveAllReadAt.Value) > MapTimeout)
+                if (
+                    !isAnythingRead
+                    || HasAll(context.Routing.Current)
+                    || context.SystemTime.GetElapsedTime(haveAllReadAt.Value) > MapTimeout
+                )
                 {
                     return;
                 }
             }
 
-            await Task.Delay(Interval, time, CancellationToken.None).ConfigureAwait(false);
+            await Task.Delay(Interval, context.SystemTime, CancellationToken.None).ConfigureAwait(false);
         }
     }
 
@@ -76,14 +80,14 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
         CancellationToken cancellationToken
     )
     {
-        var routing = routingManager.Current;
+        var routing = context.Routing.Current;
         var replies = await Task.WhenAll(
                 routing
                     .OtherServers.Where(member => member.State != MemberState.Leaving && isAsked(member))
                     .Select(async member =>
                     {
-                        var reply = await peerClient
-                            .SendAsync(member.Address, StartStateRequest.Instance, ReplyTimeout, cancellationToken)
+                        var reply = await context
+                            .PeerClient.SendAsync(member.Address, StartStateRequest.Instance, ReplyTimeout, cancellationToken)
                             .ConfigureAwait(false);
                         return (
                             member.Name,
@@ -95,7 +99,7 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
             )
             .ConfigureAwait(false);
         cancellationToken.ThrowIfCancellationRequested();
-        _silentSince = replies.Any(static reply => reply.State is null) ? _silentSince ?? time.GetTimestamp() : null;
+        _silentSince = replies.Any(static reply => reply.State is null) ? _silentSince ?? context.SystemTime.GetTimestamp() : null;
         return replies;
     }
 
@@ -109,9 +113,11 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
     /// </summary>
     private bool IsAnyFolderKnown() =>
         hasFolder
-        || routingManager.Current.LiveServers.Any(member => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == true);
+        || context.Routing.Current.LiveServers.Any(member =>
+            context.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == true
+        );
 
-    private bool MayHaveFolder(Member member) => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) != false;
+    private bool MayHaveFolder(Member member) => context.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) != false;
 
     private static bool HasAll(RoutingSnapshot routing) =>
         routing.LiveServers.All(member =>

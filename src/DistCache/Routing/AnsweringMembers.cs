@@ -10,7 +10,7 @@ namespace DistCache.Routing;
 /// <see cref="ReplicationOptions.MinimumMembers"/> have answered. So the smaller side of a partition stops writing long before it declares
 /// the other members dead. While writes go on, the members are pinged at least once per <c>Timeouts.Lease</c>.
 /// </summary>
-internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time, ReplicationOptions options)
+internal sealed class AnsweringMembers(NodeContext context)
 {
     private readonly Lock _lock = new();
 
@@ -18,7 +18,7 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
     private readonly ConcurrentDictionary<NodeIdentity, long> _askedAt = new();
 
     /// <summary>How long an answer counts.</summary>
-    private readonly TimeSpan _lease = options.Timeouts.Lease;
+    private readonly TimeSpan _lease = context.Replication.Timeouts.Lease;
 
     private Task _asking = Task.CompletedTask;
 
@@ -27,23 +27,23 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
     /// </summary>
     public bool AreEnough(RoutingSnapshot routing)
     {
-        if (routing.MinimumMembers(options) <= 1)
+        if (routing.MinimumMembers(context.Replication) <= 1)
         {
             return true;
         }
 
-        if (AnsweredWithin(routing, routing.LiveServers, _lease / 2) < routing.MinimumMembers(options))
+        if (AnsweredWithin(routing, routing.LiveServers, _lease / 2) < routing.MinimumMembers(context.Replication))
         {
             AskAsync(routing).Forget();
         }
 
-        return AnsweredWithin(routing, routing.LiveServers, _lease) >= routing.MinimumMembers(options);
+        return AnsweredWithin(routing, routing.LiveServers, _lease) >= routing.MinimumMembers(context.Replication);
     }
 
     /// <summary>How many of these members answer, this node included. Pings the members if too few have answered recently.</summary>
     public async ValueTask<int> CountAsync(RoutingSnapshot routing, IReadOnlyCollection<Member> members)
     {
-        if (AnsweredWithin(routing, members, _lease) < routing.MinimumMembers(options))
+        if (AnsweredWithin(routing, members, _lease) < routing.MinimumMembers(context.Replication))
         {
             await AskAsync(routing).ForOneWaiter().ConfigureAwait(false);
         }
@@ -55,9 +55,9 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
         members.Count(member =>
             routing.IsSelf(member)
             || (
-                peerClient.IsUsable(member)
+                context.PeerClient.IsUsable(member)
                 && _askedAt.TryGetValue(member.Record.Identity, out var askedAt)
-                && time.GetElapsedTime(askedAt) < within
+                && context.Time.GetElapsedTime(askedAt) < within
             )
         );
 
@@ -96,10 +96,10 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
 
         async Task AskOneAsync(Member member)
         {
-            var askedAt = time.GetTimestamp();
+            var askedAt = context.Time.GetTimestamp();
             try
             {
-                var probe = await peerClient.ProbeAsync(member, options.Timeouts.ReplicaReply).ConfigureAwait(false);
+                var probe = await context.PeerClient.ProbeAsync(member, context.Replication.Timeouts.ReplicaReply).ConfigureAwait(false);
                 if (probe.IsAnswered)
                 {
                     _askedAt[member.Record.Identity] = askedAt;
@@ -110,7 +110,7 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
                 // Atomic operations count only the members in the slot map, so enough of these members must have answered.
                 if (
                     Interlocked.Decrement(ref left) == 0
-                    || AnsweredWithin(routing, routing.Owners, _lease) >= routing.MinimumMembers(options)
+                    || AnsweredWithin(routing, routing.Owners, _lease) >= routing.MinimumMembers(context.Replication)
                 )
                 {
                     done.TrySetResult();

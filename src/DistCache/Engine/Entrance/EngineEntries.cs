@@ -17,7 +17,7 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
     private readonly LoneWriter _loneWriter = data.LoneWriter;
     private readonly ChangeCoordinator _changes = data.Changes;
     private readonly TimeProvider _time = context.Time;
-    private readonly EntryScanner _scanner = new(context.Routing, context.Store, context.PeerClient, context.Time, context.Replication);
+    private readonly EntryScanner _scanner = new(context);
 
     public ReadFailurePolicy ReadFailures => readFailures;
 

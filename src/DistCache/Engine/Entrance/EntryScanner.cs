@@ -7,13 +7,7 @@ using DistCache.Storage;
 namespace DistCache.Engine;
 
 /// <summary>The scans of <see cref="IEntries"/>. Another node sends its entries as it would for an import, with their values.</summary>
-internal sealed class EntryScanner(
-    RoutingManager routingManager,
-    EntryStore store,
-    PeerClient peerClient,
-    TimeProvider time,
-    ReplicationOptions options
-)
+internal sealed class EntryScanner(NodeContext context)
 {
     private const int TransferBytes = 256 << 10;
 
@@ -22,11 +16,11 @@ internal sealed class EntryScanner(
 
     public async ValueTask<bool?> HasImportedAsync(RoutingSnapshot routing, Member primary, TimeSpan patience)
     {
-        var startedAt = time.GetTimestamp();
+        var startedAt = context.Time.GetTimestamp();
         var hasImported = await HasImportedNowAsync(routing, primary).ConfigureAwait(false);
-        while (hasImported == false && time.GetElapsedTime(startedAt) < patience)
+        while (hasImported == false && context.Time.GetElapsedTime(startedAt) < patience)
         {
-            await Task.Delay(ImportInterval, time).ConfigureAwait(false);
+            await Task.Delay(ImportInterval, context.Time).ConfigureAwait(false);
             hasImported = await HasImportedNowAsync(routing, primary).ConfigureAwait(false);
         }
 
@@ -53,9 +47,9 @@ internal sealed class EntryScanner(
         {
             var cursor = new ScanCursor(position);
             List<byte[]> onDisk = [];
-            var isEnd = store.Visit(slots, ref cursor, new Page(limit, visitor, withValues ? onDisk : null));
-            await store
-                .LoadEachAsync(onDisk, (key, loaded) =>
+            var isEnd = context.Store.Visit(slots, ref cursor, new Page(limit, visitor, withValues ? onDisk : null));
+            await context
+                .Store.LoadEachAsync(onDisk, (key, loaded) =>
                 {
                     if (loaded is { Outcome: LoadOutcome.Found, Info.IsTombstone: false })
                     {
@@ -67,7 +61,9 @@ internal sealed class EntryScanner(
         }
 
         var request = new TransferRequest(slots, position, TransferBytes);
-        var reply = await peerClient.SendAsync(primary, request, routing, options.Timeout, CancellationToken.None).ConfigureAwait(false);
+        var reply = await context
+            .PeerClient.SendAsync(primary, request, routing, context.Replication.Timeout, CancellationToken.None)
+            .ConfigureAwait(false);
         try
         {
             if (reply is not TransferReply page || (!page.IsEnd && page.Cursor == position))
@@ -91,8 +87,8 @@ internal sealed class EntryScanner(
     public void ScanHere(RoutingSnapshot routing, EntryVisitor visitor, bool onlyAsPrimary)
     {
         var cursor = default(ScanCursor);
-        store.Visit(
-            onlyAsPrimary ? SlotsLedBy(routing, routing.View.Self) : store.HeldSlots(),
+        context.Store.Visit(
+            onlyAsPrimary ? SlotsLedBy(routing, routing.View.Self) : context.Store.HeldSlots(),
             ref cursor,
             new Page(int.MaxValue, visitor)
         );
@@ -103,7 +99,7 @@ internal sealed class EntryScanner(
     {
         if (routing.IsSelf(primary))
         {
-            var current = routingManager.Current;
+            var current = context.Routing.Current;
             return SlotsLedBy(routing, primary).All(slot => current.RoleOf(slot) is SlotRole.Primary or SlotRole.Replica);
         }
 
@@ -113,7 +109,9 @@ internal sealed class EntryScanner(
         }
 
         var request = new SlotInventoryRequest(routing.SlotMap.Hash);
-        var reply = await peerClient.SendAsync(primary, request, routing, options.Timeout, CancellationToken.None).ConfigureAwait(false);
+        var reply = await context
+            .PeerClient.SendAsync(primary, request, routing, context.Replication.Timeout, CancellationToken.None)
+            .ConfigureAwait(false);
         return reply is SlotInventoryReply inventory ? inventory.IsImportComplete && inventory.SlotMapHash == routing.SlotMap.Hash : null;
     }
 
@@ -121,7 +119,7 @@ internal sealed class EntryScanner(
     private EntryVisitor WithoutCleared(EntryVisitor visitor) =>
         (key, version, value) =>
         {
-            if (!store.Cleared.TryFind(key, out var cleared) || version >= cleared)
+            if (!context.Store.Cleared.TryFind(key, out var cleared) || version >= cleared)
             {
                 visitor(key, version, value);
             }

@@ -8,10 +8,9 @@ internal sealed class ReadPath
 {
     public ReadPath(NodeContext context, CopyTracking copies, NearCaching near, OwnerLeasing leases, ReplicaWriteHandler replicaWrites)
     {
-        var (routing, store, peerClient, tasks, _, time, replication, _) = context;
-        Judge = new ReadJudge(routing, replication);
-        var repair = new ReadRepair(routing, replicaWrites, peerClient, copies.Stable, replication);
-        Accesses = new AccessSync(routing, store, peerClient, tasks, time, replication);
+        Judge = new ReadJudge(context.Routing, context.Replication);
+        var repair = new ReadRepair(context, replicaWrites, copies.Stable);
+        Accesses = new AccessSync(context);
         Responder = new ReadResponder(context, Accesses, leases.Own, copies.Outdated, near.Directory);
         Coordinator = new ReadCoordinator(
             context,

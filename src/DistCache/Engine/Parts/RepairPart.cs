@@ -28,7 +28,7 @@ internal sealed class RepairPart
         _senders = data.NearRecall.Senders;
 
         AbsenceProbe = new AbsenceProbe(context);
-        _silentOwnerSurvey = new SilentOwnerSurvey(context.Routing, _copies.SlotSync, context.Tasks, context.Replication);
+        _silentOwnerSurvey = new SilentOwnerSurvey(context, _copies.SlotSync);
         AntiEntropy = new AntiEntropy(context, _copies.SlotSync, _copies.Hints, _copies.Lagging, _copies.Stable);
         _rebalancer = new SlotRebalancer(context, data.ReplicaWrites, _copies.SlotSync, _copies.Lagging, _copies.Outdated);
         _outdatedRemover = new OutdatedCopyRemover(context, _copies.Lagging, _copies.Outdated, _copies.SlotSync);

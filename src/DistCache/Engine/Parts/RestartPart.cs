@@ -15,7 +15,7 @@ internal sealed class RestartPart
 
     public RestartPart(NodeContext context, EngineSeams seams, DistCacheOptions options, PrefixCleaner cleaner)
     {
-        var (routing, store, peerClient, tasks, clock, _, replication, logger) = context;
+        var (routing, replication, logger) = (context.Routing, context.Replication, context.Logger);
         _routingManager = routing;
 
         // The dates in saved files must not follow a clock that an application's tests move.
@@ -28,19 +28,19 @@ internal sealed class RestartPart
             options.Cluster.JoinTimeout,
             DepartedMembers.TooLong(replication.TombstoneLifetime)
         );
-        _barrier = new StartBarrier(routing, peerClient, time, settings.HasFolder);
+        _barrier = new StartBarrier(context, settings.HasFolder);
         Roster = new RosterKeeper(context, settings);
-        _exchange = new RosterExchange(Roster, routing, peerClient, tasks, settings.HasFolder);
+        _exchange = new RosterExchange(context, Roster, settings.HasFolder);
         if (seams.Disk is { } disk)
         {
             var folder = new SavedFolder(disk, options.Cluster.Name, time, logger);
-            DiskLog = new DiskLog(folder, new LogContent(Roster, routing, store, time), seams.Application, time, seams.Random, logger);
+            DiskLog = new DiskLog(folder, new LogContent(context, Roster), seams.Application, time, seams.Random, logger);
             var loader = new FileLoader(context, folder, DiskLog, Roster, cleaner, settings);
             WarmStart = new WarmStart(context, _barrier, Roster, _exchange, loader, DiskLog, settings);
             OwnSave = new NodeSave(DiskLog, loader, time);
         }
 
-        Save = OwnSave is not null || routing.Current.IsClient ? new ClusterSave(routing, peerClient, OwnSave, clock, time) : null;
+        Save = OwnSave is not null || routing.Current.IsClient ? new ClusterSave(context, OwnSave) : null;
     }
 
     /// <summary>Writes the entries to disk; null if this node saves nothing.</summary>

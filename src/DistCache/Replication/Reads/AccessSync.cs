@@ -56,20 +56,14 @@ internal sealed class AccessSync
     private readonly UseRounds _rounds;
     private List<EntryUse> _gathered = [];
 
-    public AccessSync(
-        RoutingManager routingManager,
-        EntryStore store,
-        PeerClient peerClient,
-        BackgroundTasks tasks,
-        TimeProvider time,
-        ReplicationOptions options
-    )
+    public AccessSync(NodeContext context)
     {
-        (_routingManager, _store, _peerClient, _tasks, _time, _timeout) = (routingManager, store, peerClient, tasks, time, options.Timeout);
-        _rounds = new UseRounds(time, SendOnce);
+        (_routingManager, _store, _peerClient) = (context.Routing, context.Store, context.PeerClient);
+        (_tasks, _time, _timeout) = (context.Tasks, context.Time, context.Replication.Timeout);
+        _rounds = new UseRounds(_time, SendOnce);
 
         // Owners get about equally many writes, so this node's turnover tells how soon the other owners would evict.
-        store.Turnover.Advanced += _rounds.Hurry;
+        _store.Turnover.Advanced += _rounds.Hurry;
     }
 
     public void Start() => _tasks.RepeatAsync("SlidingExpirationCatchUp", CatchUpInterval, CatchUpAsync).Forget();

@@ -6,22 +6,22 @@ namespace DistCache.Replication;
 /// When an import begins, asks all members at once which <see cref="SilentOwners"/> they wait for. The import itself asks only a few at a
 /// time.
 /// </summary>
-internal sealed class SilentOwnerSurvey(RoutingManager routingManager, SlotSync sync, BackgroundTasks tasks, ReplicationOptions options)
+internal sealed class SilentOwnerSurvey(NodeContext context, SlotSync sync)
 {
     public void Start()
     {
-        if (options.MinimumMembers > 1)
+        if (context.Replication.MinimumMembers > 1)
         {
-            routingManager.ImportBegins += AskAll;
+            context.Routing.ImportBegins += AskAll;
         }
     }
 
     private void AskAll(RoutingSnapshot routing)
     {
         var unheard = routing.OtherServers.ToArray();
-        tasks.Retry(AbsenceProbe.TaskName, AbsentMembers.Limit, async () =>
+        context.Tasks.Retry(AbsenceProbe.TaskName, AbsentMembers.Limit, async () =>
         {
-            if (routing.Import.IsComplete || routingManager.Current.Epoch != routing.Epoch)
+            if (routing.Import.IsComplete || context.Routing.Current.Epoch != routing.Epoch)
             {
                 return true;
             }
@@ -32,12 +32,12 @@ internal sealed class SilentOwnerSurvey(RoutingManager routingManager, SlotSync 
                 .. unheard.Where(
                     (member, i) =>
                         replies[i]?.SlotMapHash != routing.SlotMap.Hash
-                        && DepartedMembers.IsPresent(member.Record.Identity, routingManager.Current.View)
+                        && DepartedMembers.IsPresent(member.Record.Identity, context.Routing.Current.View)
                 ),
             ];
-            if (unheard.Length == 0 && routingManager.Current.Epoch == routing.Epoch)
+            if (unheard.Length == 0 && context.Routing.Current.Epoch == routing.Epoch)
             {
-                routingManager.Silent.MarkAllHeard(routing);
+                context.Routing.Silent.MarkAllHeard(routing);
             }
 
             return unheard.Length == 0;

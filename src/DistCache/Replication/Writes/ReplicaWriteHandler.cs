@@ -34,7 +34,7 @@ internal sealed class ReplicaWriteHandler(
     public RecentVersions<EntryVersion> MadeFrom { get; } = new();
 
     /// <summary>Decides whether this node may acknowledge writes.</summary>
-    public AnsweringMembers Answering { get; } = new(context.PeerClient, context.Time, context.Replication);
+    public AnsweringMembers Answering { get; } = new(context);
 
     /// <summary>The writes that raced with a change of the same key.</summary>
     public OvertakenWrites Overtaken { get; } = new();

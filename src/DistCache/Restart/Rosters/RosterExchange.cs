@@ -9,13 +9,7 @@ namespace DistCache.Restart;
 /// Sends this node's <see cref="RosterReport"/> to each live member until that member has answered, and again when the report has changed.
 /// A cluster at rest sends nothing. Without a persistence folder in the cluster, nothing runs at all.
 /// </summary>
-internal sealed class RosterExchange(
-    RosterKeeper keeper,
-    RoutingManager routingManager,
-    PeerClient peerClient,
-    BackgroundTasks tasks,
-    bool hasFolder
-)
+internal sealed class RosterExchange(NodeContext context, RosterKeeper keeper, bool hasFolder)
 {
     public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(250);
 
@@ -31,7 +25,7 @@ internal sealed class RosterExchange(
     /// <summary>Exchanges reports with the members that lack this node's latest one. Completes when each has answered or failed.</summary>
     public Task ExchangeAsync()
     {
-        var routing = routingManager.Current;
+        var routing = context.Routing.Current;
         if (routing.IsClient || (!Volatile.Read(ref _isStarted) && !hasFolder && !routing.OtherServers.Any(HasFolder)))
         {
             return Task.CompletedTask;
@@ -54,7 +48,7 @@ internal sealed class RosterExchange(
             return isHandedOver;
         }
 
-        var members = routingManager.Current.OtherServers.Where(keeper.KeepsRoster).ToArray();
+        var members = context.Routing.Current.OtherServers.Where(keeper.KeepsRoster).ToArray();
         var heirs = isHandedOver && hasFolder ? Array.FindAll(members, static member => member.State != MemberState.Leaving) : [];
         var synced = await Task.WhenAll(heirs.Select(heir => SendAsync(heir, wantsSync: true))).ConfigureAwait(false);
         var mayDelete = isHandedOver && !synced.Contains(false);
@@ -74,16 +68,17 @@ internal sealed class RosterExchange(
         return new RosterReply(keeper.Report());
     }
 
-    private bool HasFolder(Member member) => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence | PeerFeatures.Roster) == true;
+    private bool HasFolder(Member member) =>
+        context.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence | PeerFeatures.Roster) == true;
 
     private void Start()
     {
         if (!Interlocked.Exchange(ref _isStarted, true))
         {
-            routingManager.RoutingChanged += keeper.Refresh;
+            context.Routing.RoutingChanged += keeper.Refresh;
 
             // A round does not wait for the replies: a silent member must not delay the others.
-            tasks.Repeat(nameof(RosterExchange), Interval, () => ExchangeAsync().Forget());
+            context.Tasks.Repeat(nameof(RosterExchange), Interval, () => ExchangeAsync().Forget());
         }
     }
 
@@ -114,8 +109,13 @@ internal sealed class RosterExchange(
     private async Task<bool> SendAsync(Member member, bool wantsSync)
     {
         var report = keeper.Report();
-        var reply = await peerClient
-            .SendAsync(member.Address, new RosterRequest(report, wantsSync), wantsSync ? SyncTimeout : ReplyTimeout, CancellationToken.None)
+        var reply = await context
+            .PeerClient.SendAsync(
+                member.Address,
+                new RosterRequest(report, wantsSync),
+                wantsSync ? SyncTimeout : ReplyTimeout,
+                CancellationToken.None
+            )
             .ConfigureAwait(false);
         if (reply is RosterReply answer)
         {

@@ -19,15 +19,15 @@ internal sealed class ClusterSave(
     private static readonly TimeSpan SaveReplyTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>The save of a member, which follows that member's view of the servers.</summary>
-    public ClusterSave(RoutingManager routingManager, PeerClient peerClient, NodeSave? own, HybridClock clock, TimeProvider time)
+    public ClusterSave(NodeContext context, NodeSave? own)
         : this(
-            () => routingManager.Current.LiveServers,
+            () => context.Routing.Current.LiveServers,
             (member, request, timeout, cancellationToken) =>
-                routingManager.Current.IsSelf(member)
+                context.Routing.Current.IsSelf(member)
                     ? new(own?.Handle(request) ?? NoFolder)
-                    : peerClient.SendAsync(member.Address, request, timeout, cancellationToken),
-            clock,
-            time
+                    : context.PeerClient.SendAsync(member.Address, request, timeout, cancellationToken),
+            context.Clock,
+            context.SystemTime
         ) { }
 
     /// <summary>

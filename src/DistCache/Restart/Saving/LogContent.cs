@@ -1,14 +1,13 @@
 using DistCache.Persistence;
 using DistCache.Protocol;
 using DistCache.Routing;
-using DistCache.Storage;
 
 namespace DistCache.Restart;
 
 /// <summary>
 /// Gives the log the entries and the state of this node, and the list of members that release 0.2 needs after a roll-back.
 /// </summary>
-internal sealed class LogContent(RosterKeeper keeper, RoutingManager routingManager, EntryStore store, TimeProvider time) : ILogContent
+internal sealed class LogContent(NodeContext context, RosterKeeper keeper) : ILogContent
 {
     private readonly Lock _lock = new();
     private string[] _members = [];
@@ -18,23 +17,23 @@ internal sealed class LogContent(RosterKeeper keeper, RoutingManager routingMana
     public RunState ReadState()
     {
         var state = keeper.ReadState(ReadAlive());
-        var room = new StoreRoom(store.SizeLimit, store.Tier?.Statistics is { MovedBytes: > 0 } tier ? tier.LimitBytes : 0);
+        var room = new StoreRoom(context.Store.SizeLimit, context.Store.Tier?.Statistics is { MovedBytes: > 0 } tier ? tier.LimitBytes : 0);
         return state with { Heartbeat = state.Heartbeat with { HasMovingEntries = HasMovingEntries(), Room = room } };
     }
 
-    public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadEntries() => StoreRecords.ReadEntries(store);
+    public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadEntries() => StoreRecords.ReadEntries(context.Store);
 
-    public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadRecency() => StoreRecords.ReadRecency(store);
+    public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadRecency() => StoreRecords.ReadRecency(context.Store);
 
     /// <summary>A leaving node owns nothing, but its entries are as current as they were before.</summary>
     private bool HasMovingEntries()
     {
         lock (_lock)
         {
-            var routing = routingManager.Current;
+            var routing = context.Routing.Current;
             if (routing.View.Self.State is not (MemberState.Leaving or MemberState.Left))
             {
-                _hasMovingEntries = store.HeldSlots().Any(slot => routing.RoleOf(slot) is SlotRole.NonOwner or SlotRole.Importing);
+                _hasMovingEntries = context.Store.HeldSlots().Any(slot => routing.RoleOf(slot) is SlotRole.NonOwner or SlotRole.Importing);
             }
 
             return _hasMovingEntries;
@@ -55,7 +54,7 @@ internal sealed class LogContent(RosterKeeper keeper, RoutingManager routingMana
         lock (_lock)
         {
             // Members that leave together with this node stay in the list, because the whole cluster may be stopping.
-            var view = routingManager.Members;
+            var view = context.Routing.Members;
             if (view.Self.State is not (MemberState.Leaving or MemberState.Left) || _members.Length == 0)
             {
                 var live = view.Members.Where(RoutingManager.CanHoldData).Select(static member => member.Name);
@@ -63,7 +62,7 @@ internal sealed class LogContent(RosterKeeper keeper, RoutingManager routingMana
                 _members = [.. live.Append(view.Self.Name).Union(kept).Select(static name => name.ToString())];
             }
 
-            return new AliveNote(time.GetUtcNow().ToUnixTimeMilliseconds(), view.Self.Name.ToString(), _members);
+            return new AliveNote(context.SystemTime.GetUtcNow().ToUnixTimeMilliseconds(), view.Self.Name.ToString(), _members);
         }
 
         // A member that has stopped after a save stays in the list for as long as release 0.2 would load its files with this node's.
