@@ -27,10 +27,11 @@ internal static class NodeProgram
         // Standard output belongs to the director; what is logged goes to standard error, and it shows that if a node fails.
         builder.Logging.ClearProviders().AddSimpleConsole(console => console.SingleLine = true).SetMinimumLevel(LogLevel.Warning);
         builder.Services.Configure<ConsoleLoggerOptions>(console => console.LogToStandardErrorThreshold = LogLevel.Trace);
-        builder.Services.AddDistCache(options =>
+
+        // The secret comes from the variable DistCache__Secret.
+        builder.AddDistCache(options =>
         {
             options.Strict = true;
-            options.Secret = builder.Configuration["DistCache:Secret"];
             options.Cluster.Name = "three-nodes";
             options.Cluster.NodeName = $"node-{arguments.Index + 1}";
             options.Cluster.Listen = $"127.0.0.1:{arguments.Ports[arguments.Index]}";

@@ -41,7 +41,7 @@ internal static class ShopInstance
             .AddFilter("Microsoft.AspNetCore.Antiforgery", LogLevel.Critical);
 
         var folder = builder.Configuration["Folder"]!;
-        builder.Services.AddDistCache(builder.Configuration.GetSection("DistCache"));
+        builder.AddDistCache();
         builder.Services.AddDistCacheOutputCache();
         builder.Services.AddOutputCache();
         builder.Services.AddSession();
@@ -83,6 +83,7 @@ internal static class ShopInstance
                 return next(context);
             }
         );
+        app.UseHealthChecks("/health");
         app.UseForwardedHeaders(new ForwardedHeadersOptions { ForwardedHeaders = ForwardedHeaders.XForwardedFor });
         app.UseStaticFiles();
         app.UseAuthentication();

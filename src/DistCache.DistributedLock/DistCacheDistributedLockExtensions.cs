@@ -19,7 +19,7 @@ public static class DistCacheDistributedLockExtensions
         return services.AddSingleton<IDistributedLockProvider>(provider => new DistCacheLockProvider(
             provider.GetService<IDistCache>()
                 ?? throw new InvalidOperationException(
-                    $"{nameof(AddDistCacheDistributedLock)} needs a DistCache node, but none is registered. Call services.AddDistCache."
+                    $"{nameof(AddDistCacheDistributedLock)} needs a DistCache node, but none is registered. Call builder.AddDistCache()."
                 ),
             lease
         ));

@@ -79,7 +79,7 @@ public static class DistCacheFusionCacheExtensions
 
     private static T Require<T>(IServiceProvider services, string method) =>
         services.GetService<T>()
-        ?? throw new InvalidOperationException($"{method} needs a DistCache node, but none is registered. Call services.AddDistCache.");
+        ?? throw new InvalidOperationException($"{method} needs a DistCache node, but none is registered. Call builder.AddDistCache().");
 
     private static ILogger CreateLogger(IServiceProvider services) =>
         services.GetService<ILoggerFactory>()?.CreateLogger("DistCache.FusionCache") ?? NullLogger.Instance;

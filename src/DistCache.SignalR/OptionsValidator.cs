@@ -13,8 +13,7 @@ internal sealed class OptionsValidator(IServiceProvider services) : IValidateOpt
         if (services.GetService<IServiceProviderIsService>()?.IsService(typeof(DistCacheCluster)) == false)
         {
             return ValidateOptionsResult.Fail(
-                "AddSignalR().AddDistCache() needs a DistCache node, but none is registered. "
-                    + "Also call services.AddDistCache, with the settings of your cluster."
+                "AddSignalR().AddDistCache() needs a DistCache node, but none is registered. Also call builder.AddDistCache()."
             );
         }
 

@@ -30,7 +30,7 @@ internal sealed class RegistrationTests
         using var services = new ServiceCollection().AddDistCacheDistributedLock().BuildServiceProvider();
         Assert.That(
             services.GetService<IDistributedLockProvider>,
-            Throws.InvalidOperationException.With.Message.Contains("Call services.AddDistCache")
+            Throws.InvalidOperationException.With.Message.Contains("Call builder.AddDistCache()")
         );
     }
 
@@ -42,7 +42,7 @@ internal sealed class RegistrationTests
         using var services = builder.Services.BuildServiceProvider();
         Assert.That(
             services.GetService<IFusionCache>,
-            Throws.InvalidOperationException.With.Message.Contains("Call services.AddDistCache")
+            Throws.InvalidOperationException.With.Message.Contains("Call builder.AddDistCache()")
         );
     }
 }

@@ -33,7 +33,7 @@ public static class DistCacheDashboardExtensions
         var options = new DashboardOptions();
         configure?.Invoke(options);
         var node = endpoints.ServiceProvider.GetService<NodeEntrance>()
-            ?? throw new InvalidOperationException("There is no DistCache node to show: call AddDistCache on the application's services.");
+            ?? throw new InvalidOperationException("There is no DistCache node to show: call builder.AddDistCache().");
         var (inspector, rights) = (new EntryInspector(node), new ViewerRights(options, endpoints.ServiceProvider));
         var live = new LiveEndpoint(new DashboardFeed(node, TimeProvider.System, node.Logger, options.ShowKeys));
         var searches = new SearchEndpoints(new ClusterSearch(node, TimeProvider.System), inspector, rights, options.ShowKeys);

@@ -219,7 +219,7 @@ internal sealed class BackplaneFaultTests
     {
         Assert.That(
             static () => ChatServer.Create(static signalR => signalR.AddDistCache()),
-            Throws.TypeOf<OptionsValidationException>().With.Message.Contains("services.AddDistCache")
+            Throws.TypeOf<OptionsValidationException>().With.Message.Contains("call builder.AddDistCache()")
         );
         Assert.That(
             static () =>

@@ -22,7 +22,7 @@ internal static partial class Log
         116,
         LogLevel.Warning,
         "The configuration has DistCache:Cluster:Listen, but the node's options do not. So this instance shares no entry, lock or limit "
-            + "with others. Call services.AddDistCache(configuration.GetSection(\"DistCache\"))."
+            + "with others. Call builder.AddDistCache(), which reads the section DistCache."
     )]
     public static partial void SectionNotBound(ILogger logger);
 

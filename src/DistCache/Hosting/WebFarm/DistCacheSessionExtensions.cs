@@ -31,7 +31,7 @@ public static class DistCacheSessionExtensions
         ArgumentNullException.ThrowIfNull(app);
         var services = app.ApplicationServices;
         var node = services.GetService<Node>()
-            ?? throw new InvalidOperationException("UseDistCacheSession needs a cache. Call builder.Services.AddDistCache(…).");
+            ?? throw new InvalidOperationException("UseDistCacheSession needs a cache. Call builder.AddDistCache().");
         var registered = services.GetService<ISessionStore>()
             ?? throw new InvalidOperationException("UseDistCacheSession needs the session services. Call builder.Services.AddSession().");
         if (registered.GetType() != typeof(DistributedSessionStore))
