@@ -27,6 +27,9 @@ jobs:
       - uses: actions/setup-dotnet@v5
         with:
           dotnet-version: 10.0.x
+        env:
+          # A folder of its own hides the runner's later SDKs, which global.json would prefer.
+          DOTNET_INSTALL_DIR: ${{ runner.temp }}/dotnet
       - run: .ci/release "$GITHUB_REF_NAME"
       # Only root can make the network namespaces in which tests cut links.
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run

@@ -1,5 +1,9 @@
 // .ci/release builds this file as a new application that has nothing but the packed packages. Its argument is the installed tool.
 using System.Diagnostics;
+using System.Net;
+using System.Net.Sockets;
+using System.Net.WebSockets;
+using System.Text;
 using DistCache;
 using Medallion.Threading;
 using Microsoft.AspNetCore.SignalR;
@@ -16,9 +20,10 @@ await using (var test = await TestCluster.StartAsync(2, cancellationToken: token
 }
 
 var secret = await RunToolAsync("secret", secret: "");
-await using var first = await StartAsync(seed: null);
+var redisPort = FindFreePort();
+await using var first = await StartAsync(seed: null, redisPort);
 var address = first.Services.GetRequiredService<DistCacheCluster>().View.Members.Single().Address;
-await using var second = await StartAsync(address);
+await using var second = await StartAsync(address, FindFreePort());
 
 await first.Services.GetRequiredService<IDistributedCache>().SetStringAsync("greeting", "hello", token);
 Expect("DistCache", "hello", await second.Services.GetRequiredService<IDistributedCache>().GetStringAsync("greeting", token));
@@ -26,12 +31,14 @@ Expect("DistCache", "hello", await second.Services.GetRequiredService<IDistribut
 var entry = await RunToolAsync($"get greeting --strict --cluster release --seeds {address}", secret);
 Expect("DistCache.Server", "Value:   hello", entry.Split('\n')[^1]);
 
-await first.Services.GetRequiredService<IDistCache>().RedisHash("product").SetAsync("name", "lamp", token);
-Expect(
-    "DistCache.Redis",
-    "lamp",
-    (await second.Services.GetRequiredService<IDistCache>().RedisHash("product").GetAsync("name", token)).ToString()
-);
+// Scripts need the Lua interpreter, which the package brings in a special way.
+await second.Services.GetRequiredService<IDistCache>().RedisHash("product").SetAsync("stock", "41", token);
+using (var redis = new TcpClient("127.0.0.1", redisPort))
+{
+    await redis.GetStream().WriteAsync("EVAL \"return redis.call('HGET', KEYS[1], 'stock') + 1\" 1 product\r\n"u8.ToArray(), token);
+    using var replies = new StreamReader(redis.GetStream());
+    Expect("DistCache.Redis", ":42", await replies.ReadLineAsync(token));
+}
 
 await using (await first.Services.GetRequiredService<IDistributedLockProvider>().AcquireLockAsync("job", cancellationToken: token))
 {
@@ -39,17 +46,30 @@ await using (await first.Services.GetRequiredService<IDistributedLockProvider>()
     Expect("DistCache.DistributedLock", "refused", rival is null ? "refused" : "granted");
 }
 
-var backplane = second.Services.GetRequiredService<IFusionCache>().Backplane;
-Expect("DistCache.FusionCache", "DistCache.FusionCache", backplane?.GetType().Assembly.GetName().Name);
+// Each FusionCache has only its own memory, so nothing but the backplane can tell the second one of the removal.
+var fusion = second.Services.GetRequiredService<IFusionCache>();
+await fusion.SetAsync("price", "old", TimeSpan.FromHours(1), token);
+await first.Services.GetRequiredService<IFusionCache>().RemoveAsync("price", token: token);
+for (var i = 0; i < 100 && (await fusion.TryGetAsync<string>("price", token: token)).HasValue; i++)
+{
+    await Task.Delay(100, token);
+}
 
-var hubs = second.Services.GetRequiredService<HubLifetimeManager<Hub>>();
-await hubs.SendAllAsync("hello", [], token);
-Expect("DistCache.SignalR", "DistCache.SignalR", hubs.GetType().Assembly.GetName().Name);
+Expect("DistCache.FusionCache", "removed", await fusion.GetOrDefaultAsync("price", "removed", token: token));
+
+using (var browser = new ClientWebSocket())
+{
+    await browser.ConnectAsync(new Uri($"ws{second.Urls.Single()["http".Length..]}/hub"), token);
+    await browser.SendAsync("{\"protocol\":\"json\",\"version\":1}\u001e"u8.ToArray(), WebSocketMessageType.Text, true, token);
+    await ReceiveAsync(browser, "welcome");
+    await first.Services.GetRequiredService<IHubContext<GreetingHub>>().Clients.All.SendAsync("news", token);
+    Expect("DistCache.SignalR", "news", await ReceiveAsync(browser, "news"));
+}
 
 await second.StopAsync(token);
 await first.StopAsync(token);
 
-async Task<WebApplication> StartAsync(string? seed)
+async Task<WebApplication> StartAsync(string? seed, int redisPort)
 {
     var builder = WebApplication.CreateBuilder([
         "--urls=http://127.0.0.1:0",
@@ -62,10 +82,12 @@ async Task<WebApplication> StartAsync(string? seed)
         .. seed is null ? Array.Empty<string>() : [$"--DistCache:Cluster:Seeds={seed}"],
     ]);
     builder.AddDistCache();
+    builder.Services.AddDistCacheRedisPort($"127.0.0.1:{redisPort}");
     builder.Services.AddDistCacheDistributedLock();
     builder.Services.AddFusionCache().WithDistCacheBackplane();
     builder.Services.AddSignalR().AddDistCache();
     var application = builder.Build();
+    application.MapHub<GreetingHub>("/hub");
     await application.StartAsync(token);
     return application;
 }
@@ -86,7 +108,36 @@ async Task<string> RunToolAsync(string arguments, string secret)
         : throw new InvalidOperationException($"\"distcache {arguments}\" ended with {tool.ExitCode}.");
 }
 
+// Reads a hub's messages until one has the given target. The handshake's reply and pings may come first.
+async Task<string?> ReceiveAsync(ClientWebSocket socket, string target)
+{
+    var buffer = new byte[4_096];
+    for (var i = 0; i < 10; i++)
+    {
+        var received = await socket.ReceiveAsync(buffer, token);
+        if (Encoding.UTF8.GetString(buffer, 0, received.Count).Contains($"\"target\":\"{target}\"", StringComparison.Ordinal))
+        {
+            return target;
+        }
+    }
+
+    return null;
+}
+
+static int FindFreePort()
+{
+    using var listener = new TcpListener(IPAddress.Loopback, 0);
+    listener.Start();
+    return ((IPEndPoint)listener.LocalEndpoint).Port;
+}
+
 static void Expect(string package, string expected, string? actual) =>
     Console.WriteLine(
         actual == expected ? $"{package} works." : throw new InvalidOperationException($"{package} gave \"{actual}\", not \"{expected}\".")
     );
+
+/// <summary>Tells a new connection when it can get messages.</summary>
+internal sealed class GreetingHub : Hub
+{
+    public override Task OnConnectedAsync() => Clients.Caller.SendAsync("welcome");
+}
