@@ -5,7 +5,8 @@ namespace DistCache.Benchmarks.Fault;
 /// <summary>Three nodes: the first in this process, the others each in its own.</summary>
 internal sealed class Trio : IAsyncDisposable
 {
-    private static readonly TimeSpan AgreeTimeout = TimeSpan.FromSeconds(30);
+    /// <summary>An import beside readers takes only a share of the CPU time, so a million entries can need more than 30 s.</summary>
+    private static readonly TimeSpan AgreeTimeout = TimeSpan.FromMinutes(2);
 
     private readonly Place _place;
     private readonly Arguments _arguments;
