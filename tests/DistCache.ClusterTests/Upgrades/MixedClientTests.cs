@@ -7,6 +7,7 @@ namespace DistCache.ClusterTests;
 internal sealed class MixedClientTests : ClusterTest
 {
     private const string ShortJoin = "--DistCache:Cluster:JoinTimeout=1s";
+    private const string Remedy = "stop all clients";
 
     /// <summary>Each member reads the keys several times between two writes, so that it keeps near copies and leases.</summary>
     [Test]
@@ -52,8 +53,15 @@ internal sealed class MixedClientTests : ClusterTest
         await AssertHoldsAsync(cluster, entries);
 
         await cluster.StartAsync(1, old);
-        await cluster.WaitUntilAsync("the earlier release says why it is refused", () =>
-            cluster[1].Errors.Contains("stop all clients", StringComparison.Ordinal)
+        await cluster.WaitUntilAsync("this build refuses the earlier release, and says why", () =>
+            cluster[0]
+                .Errors.Split('\n')
+                .Any(static line => line.Contains("[501]", StringComparison.Ordinal) && line.Contains(Remedy, StringComparison.Ordinal))
+        );
+
+        // Both releases log only the first fault of each seed. A process that starts slowly has a time-out at both seeds first.
+        await cluster.WaitUntilAsync("the earlier release logs the first fault of its seeds", () =>
+            cluster[1].Errors.Contains(Remedy, StringComparison.Ordinal) || cluster[1].Errors.AsSpan().Count("(TimedOut") >= 2
         );
         Assert.That((await cluster[1].ViewAsync()).Members, Has.Exactly(1).Items);
 
