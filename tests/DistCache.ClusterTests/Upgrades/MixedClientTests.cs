@@ -52,16 +52,15 @@ internal sealed class MixedClientTests : ClusterTest
         await cluster.WaitUntilAgreedAsync(areAllOwners: false);
         await AssertHoldsAsync(cluster, entries);
 
-        await cluster.StartAsync(1, old);
+        // Both releases log only the first fault of each seed. With the profile Fast, that can be a time-out of the cold process.
+        await cluster.StartAsync(1, old, "--DistCache:Cluster:Profile=Lan");
         await cluster.WaitUntilAsync("this build refuses the earlier release, and says why", () =>
             cluster[0]
                 .Errors.Split('\n')
                 .Any(static line => line.Contains("[501]", StringComparison.Ordinal) && line.Contains(Remedy, StringComparison.Ordinal))
         );
-
-        // Both releases log only the first fault of each seed. A process that starts slowly has a time-out at both seeds first.
-        await cluster.WaitUntilAsync("the earlier release logs the first fault of its seeds", () =>
-            cluster[1].Errors.Contains(Remedy, StringComparison.Ordinal) || cluster[1].Errors.AsSpan().Count("(TimedOut") >= 2
+        await cluster.WaitUntilAsync("the earlier release says why it is refused", () =>
+            cluster[1].Errors.Contains(Remedy, StringComparison.Ordinal)
         );
         Assert.That((await cluster[1].ViewAsync()).Members, Has.Exactly(1).Items);
 
