@@ -59,6 +59,84 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
     }
 
     [Test]
+    public void Majority_BesideADeadListedServer_ResumesAfterAShortOutageOfTheSource(
+        [Values(0, 2)] int dead,
+        [Values(0, 4, 8, 200, 204, 208)] int secondsBeforeOutage
+    )
+    {
+        FormListed(servers: 3);
+        SimulatedNode[] majority = [.. Nodes.Except([Nodes[dead]])];
+        RunJobOn(Nodes[1]);
+        Nodes[dead].Crash(isMachineOff: true);
+        Simulation.Run(secondsBeforeOutage * Second);
+
+        _withoutSource.UnionWith(Nodes);
+        Simulation.Run(33 * Second);
+        ExpectRefusal(Nodes[1], "the registry have not listed this server");
+        Simulation.Run(2 * Second);
+        _withoutSource.Clear();
+
+        Simulation.Run(10 * Second);
+        ExpectHolder(within: 10 * Second, majority);
+        ExpectVoters(majority);
+        Assert.That(majority.Select(TryLock), Is.All.True);
+    }
+
+    [Test]
+    public void Minority_AfterAShortOutageOfTheSource_StillGrantsNothing()
+    {
+        FormListed(servers: 3);
+        RunJobOn(Nodes[0]);
+        Cluster.Members.Isolate(Nodes[2]);
+
+        _withoutSource.Add(Nodes[2]);
+        Simulation.Run(35 * Second);
+        _withoutSource.Clear();
+        Simulation.Run(200 * Second);
+
+        ExpectOneTerm();
+        ExpectRefusal(Nodes[2], "sees no majority");
+    }
+
+    /// <summary>The other side gets the news of the return 30 s late, so it sees a longer omission than the majority does.</summary>
+    [Test]
+    public void Majority_ThatIsDroppedDuringItsOutage_NeverResumesBesideANewLineage([Range(35, 105, 10)] int seconds)
+    {
+        CreateListed(servers: 3, listed: 3);
+        List<PeerAddress> late = [.. Listed];
+        Cluster.Members.SourceOf = node => new Registry(node == Nodes[2] ? late : Listed, () => _withoutSource.Contains(node));
+        Cluster.Form();
+        RunJobOn(Nodes[0]);
+        Cluster.Members.Isolate(Nodes[2]);
+        Simulation.Run(100 * Second);
+
+        late.RemoveRange(0, 2);
+        _withoutSource.UnionWith(Nodes[..2]);
+        Simulation.Run(seconds * Second);
+        _withoutSource.Clear();
+        Simulation.Run(30 * Second);
+        late.AddRange(Listed.Take(2));
+        Simulation.Run(100 * Second);
+
+        Assert.That(Job.Violations, Is.Empty, Simulation.Describe);
+    }
+
+    [Test]
+    public void Majority_ThatHasSeenItselfDroppedForAWholeLease_DoesNotResume()
+    {
+        FormListed(servers: 3);
+        RunJobOn(Nodes[0]);
+        Cluster.Members.Isolate(Nodes[2]);
+
+        Drop(Nodes[..2]);
+        Simulation.Run(35 * Second);
+        Array.ForEach(Nodes[..2], node => Listed.Add(node.Address));
+        Simulation.Run(60 * Second);
+
+        ExpectRefusal(Nodes[0], "may have chosen new voters");
+    }
+
+    [Test]
     public void DroppedMajority_ThatIsListedAgainWhileTheSplitLasts_GrantsNothing([Values] bool isRestarted)
     {
         FormListed(servers: 3);

@@ -27,6 +27,12 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
     /// <summary>A new server's lease lasts until a stale source has had time to list the server.</summary>
     public static readonly TimeSpan FirstLease = Staleness + TimeSpan.FromSeconds(15);
 
+    /// <summary>
+    /// A server that is listed again within this time of its last renewal votes on in its electorate. Even a stale answer then shows it to
+    /// the other side before the time for a verdict is over.
+    /// </summary>
+    public static readonly TimeSpan LongestOutage = SeedListing.DropTime - Staleness;
+
     /// <summary>The seeds are read at least every 15 s, so an answer that lists this server normally comes before this.</summary>
     private static readonly TimeSpan RenewalMargin = TimeSpan.FromSeconds(14);
 
@@ -63,7 +69,7 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
         if (_gone.Listing.SelfListedAt is { } askedAt && askedAt != _listedAt)
         {
             _listedAt = askedAt;
-            localVoter.RenewLease(new Moment(askedAt, context.Time.GetUtcNow() - context.Time.GetElapsedTime(askedAt)), Lease);
+            localVoter.RenewLease(new Moment(askedAt, context.Time.GetUtcNow() - context.Time.GetElapsedTime(askedAt)));
         }
     }
 
@@ -92,7 +98,7 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
             return;
         }
 
-        localVoter.RenewLease(askedAt, Lease);
+        localVoter.RenewLease(askedAt);
         if (isPartial)
         {
             localVoter.Promise(fences: false);
@@ -105,7 +111,7 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
 
     private void Report()
     {
-        var isFenced = localVoter.Read().IsFenced;
+        var isFenced = localVoter.Read().IsFenced || localVoter.IsSuspended;
         if (isFenced && !_wasFenced)
         {
             Log.ServerFenced(context.Logger, _gone.Source!, Lease.TotalSeconds);

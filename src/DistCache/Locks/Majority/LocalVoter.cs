@@ -15,8 +15,9 @@ namespace DistCache.Locks;
 /// A server that has installed an electorate has the records of all earlier electorates, even if it is no voter. So it can install that
 /// electorate on others.
 /// <para>
-/// A voter also abandons its lineage when the lease of its <see cref="Fence"/> runs out. Each step checks that first, so that a process
-/// which continues after a pause neither votes nor renews the lease before it has noticed.
+/// A voter abstains when the lease of its <see cref="Fence"/> runs out, and abandons its lineage once another side may have declared it
+/// gone. Each step checks that first, so that a process which continues after a pause neither votes nor renews the lease before it has
+/// noticed.
 /// </para>
 /// </summary>
 internal sealed class LocalVoter
@@ -26,7 +27,7 @@ internal sealed class LocalVoter
 
     private static readonly PeerFault Superseded = new(
         FaultKind.Failed,
-        "This node has another id, another electorate or a higher ballot."
+        "This node has another id, another electorate, a higher ballot or no lease."
     );
 
     private readonly Lock _lock = new();
@@ -42,6 +43,9 @@ internal sealed class LocalVoter
 
     private volatile VoterState _state;
     private (Moment Start, TimeSpan Duration) _lease;
+
+    /// <summary>When the source or all rivals last vouched for this server. The first lease has no such evidence.</summary>
+    private Moment? _vouchedAt;
 
     /// <summary>This server has installed an electorate that uses the fence, and another server may still judge by that one.</summary>
     private volatile bool _isBoundByPromise;
@@ -80,6 +84,18 @@ internal sealed class LocalVoter
             lock (_lock)
             {
                 return LeaseLeftLocked();
+            }
+        }
+    }
+
+    /// <summary>The lease has run out, and this server keeps its electorate in case the lease is renewed in time.</summary>
+    public bool IsSuspended
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return HasLapsedLocked() && _state is { Electorate: not null, IsFenced: false };
             }
         }
     }
@@ -123,7 +139,7 @@ internal sealed class LocalVoter
                 return new VoteReply(Vote.Abstains, own);
             }
 
-            if (!IsAskedLocked(request.To, request.Lineage, request.Number))
+            if (!VotesInLocked(request.To, request.Lineage, request.Number))
             {
                 Doubt();
                 return new VoteReply(Vote.Abstains);
@@ -163,7 +179,7 @@ internal sealed class LocalVoter
         lock (_lock)
         {
             CheckLeaseLocked();
-            if (!IsAskedLocked(request.To, request.Lineage, request.Number) || request.Ballot.CompareTo(_state.Promised) < 0)
+            if (!VotesInLocked(request.To, request.Lineage, request.Number) || request.Ballot.CompareTo(_state.Promised) < 0)
             {
                 return Superseded;
             }
@@ -238,15 +254,24 @@ internal sealed class LocalVoter
         }
     }
 
-    /// <summary>Never shortens the lease, and never makes up for a lease that has run out meanwhile.</summary>
-    public void RenewLease(Moment start, TimeSpan duration)
+    public void BeginFirstLease()
+    {
+        lock (_lock)
+        {
+            _lease = (Moment.Now(_time), Fence.FirstLease);
+        }
+    }
+
+    /// <summary>Never shortens the lease, and never keeps a lineage that this server should have abandoned meanwhile.</summary>
+    public void RenewLease(Moment start)
     {
         lock (_lock)
         {
             CheckLeaseLocked();
-            if (_lease == default || duration - start.AgeBy(_time) > LeaseLeftLocked())
+            _vouchedAt = _vouchedAt?.Timestamp > start.Timestamp ? _vouchedAt : start;
+            if (Fence.Lease - start.AgeBy(_time) > LeaseLeftLocked())
             {
-                _lease = (start, duration);
+                _lease = (start, Fence.Lease);
             }
         }
     }
@@ -278,9 +303,17 @@ internal sealed class LocalVoter
 
     private TimeSpan LeaseLeftLocked() => _lease.Duration - _lease.Start.AgeBy(_time);
 
+    private bool HasLapsedLocked() => _isBoundByPromise && LeaseLeftLocked() <= TimeSpan.Zero;
+
+    /// <summary>The source has only failed, and too briefly to hide an omission that is long enough for a verdict.</summary>
+    private bool MayResumeLocked() =>
+        _vouchedAt is { } vouchedAt
+        && vouchedAt.AgeBy(_time) < Fence.LongestOutage
+        && !_gone.Listing.HasOmittedSelfSince(vouchedAt.Timestamp);
+
     private void CheckLeaseLocked()
     {
-        if (!_isBoundByPromise || LeaseLeftLocked() > TimeSpan.Zero)
+        if (!HasLapsedLocked() || MayResumeLocked())
         {
             return;
         }
@@ -337,8 +370,8 @@ internal sealed class LocalVoter
         Volatile.Write(ref _isInDoubt, false);
     }
 
-    private bool IsAskedLocked(ulong id, ulong lineage, long number) =>
-        id == _state.Self.Id && _state.Electorate?.Is(lineage, number) == true;
+    private bool VotesInLocked(ulong id, ulong lineage, long number) =>
+        id == _state.Self.Id && _state.Electorate?.Is(lineage, number) == true && !HasLapsedLocked();
 
     private VoterState ReadLocked(bool withRecords) =>
         _state with

@@ -72,7 +72,7 @@ internal sealed class MajorityRule
         if (Voter.Votes && _context.Gone.Source is not null)
         {
             // The promise holds from the start. Otherwise a server that crashes before its source lists it could never be declared gone.
-            Voter.RenewLease(Moment.Now(_context.Time), Fence.FirstLease);
+            Voter.BeginFirstLease();
             Voter.Promise(fences: true);
             _context.Tasks.RepeatAsync(nameof(Fence), Fence.Interval, _fence.RenewAsync).Forget();
         }
@@ -190,6 +190,9 @@ internal sealed class MajorityRule
 
         return electorate is null && _founding.Obstacle is { } obstacle
                 ? $"Renewing locks are refused: the servers have no voters yet (Replication.MajorityLocks). {obstacle}"
+            : Voter.IsSuspended
+                ? $"Renewing locks may be refused: the seeds from {_context.Gone.Source} have not listed this server for "
+                    + $"{Fence.Lease.TotalSeconds} s while another instance is silent. Repair that source."
             : Voter.Read().HoldOffMilliseconds > 0 ? HoldOffProblem
             : null;
     }

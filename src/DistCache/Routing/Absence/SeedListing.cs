@@ -38,6 +38,7 @@ internal sealed class SeedListing(TimeProvider time)
 
     private long? _selfListedSince;
     private long? _selfListedAt;
+    private long? _selfOmittedAt;
 
     /// <summary>
     /// The start of a predecessor's quiet time, and when this node heard of it. It counts once the source lists this node.
@@ -181,6 +182,7 @@ internal sealed class SeedListing(TimeProvider time)
             _selfListedSince = listsSelf ? _selfListedSince ?? inherited : null;
             _inherited = listsSelf ? null : _inherited;
             _selfListedAt = listsSelf ? Math.Max(answer.AskedAt, _selfListedAt ?? long.MinValue) : _selfListedAt;
+            _selfOmittedAt = answer.IsWhole && !listsSelf ? now : _selfOmittedAt;
 
             // Attempts may overlap. An answer that was overtaken omits nobody.
             if (answer.IsWhole && answer.AskedAt >= (_series?.Until ?? long.MinValue))
@@ -258,6 +260,15 @@ internal sealed class SeedListing(TimeProvider time)
             {
                 row.HasEnded = true;
             }
+        }
+    }
+
+    /// <summary>Whether an answer since this timestamp has omitted this node. A source that fails omits nobody.</summary>
+    public bool HasOmittedSelfSince(long timestamp)
+    {
+        lock (_lock)
+        {
+            return _selfOmittedAt >= timestamp;
         }
     }
 
