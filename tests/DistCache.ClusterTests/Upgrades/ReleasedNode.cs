@@ -44,6 +44,7 @@ internal static class ReleasedNode
         ["0.2"] = "2fe90b5fb84364a6a53da0606544dc0c39531487",
         ["0.3"] = "f6fb8c2029133b1d822c9ecef859e88fa5113931",
         ["0.4"] = "75b3ad72b0526583f0039e546fe9d338e607a079",
+        ["0.5"] = "8916d3c21e5936f40f3fbe24eb606cb828307834",
     };
 
     private static readonly ConcurrentDictionary<string, Lazy<Task<string>>> Builds = new();
@@ -87,7 +88,7 @@ internal static class ReleasedNode
                 [.. of02, nameof(CoordinationCommands), nameof(TermReporter)]
             ),
         };
-        if (release == "0.4")
+        if (release is "0.4" or "0.5")
         {
             node = (node.Program.Replace("var host = ", $"{FarmProgram}var host = "), [.. node.Additions, nameof(VisitorNode)]);
         }
