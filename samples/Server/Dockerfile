@@ -16,7 +16,7 @@ RUN ln -s /app/DistCache.Server /usr/local/bin/distcache && mkdir /data && chown
 USER 1654
 
 # These addresses are open to other machines, so the server does not start without its secret and its two passwords.
-ENV DistCache__Cluster__Listen=0.0.0.0:7600
+ENV DistCache__Cluster__Listen=*:7600
 ENV DistCache__Redis__Listen=0.0.0.0:6379
 ENV DistCache__Http__Listen=0.0.0.0:7680
 EXPOSE 7600 6379 7680

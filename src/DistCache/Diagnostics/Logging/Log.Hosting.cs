@@ -54,7 +54,7 @@ internal static partial class Log
         LogLevel.Warning,
         "{Reason} The application runs without the node, which tries again every second. "
             + "Until it has joined, reads and writes of the cache fail. "
-            + "Several instances on one machine need a range with a port for each, for example Cluster.Listen=0.0.0.0:7600-7609."
+            + "Several instances on one machine need a range with a port for each, for example Cluster.Listen=*:7600-7609."
     )]
     public static partial void PortTaken(ILogger logger, string reason);
 

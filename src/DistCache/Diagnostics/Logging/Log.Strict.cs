@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Diagnostics;
 
-// The events from 130 to 135: strict nodes without a cluster, and readiness.
+// The events from 130 to 135, and 138: strict nodes without a cluster, and readiness.
 internal static partial class Log
 {
     [LoggerMessage(
@@ -31,11 +31,14 @@ internal static partial class Log
         134,
         LogLevel.Warning,
         "This instance has met no other instance, and its loopback address {Address} cannot be reached from another container or machine. "
-            + "So it shares no entry, lock or limit with them. Cluster.Listen is \"{Listen}\": set it to an address such as 0.0.0.0:7600, "
+            + "So it shares no entry, lock or limit with them. Cluster.Listen is \"{Listen}\": set it to an address such as *:7600, "
             + "and let Cluster.Seeds name the other instances. If all instances are processes of this machine, nothing is wrong."
     )]
     public static partial void AloneOnLoopback(ILogger logger, string address, string listen);
 
     [LoggerMessage(135, LogLevel.Information, "This instance has met another instance over its loopback address, and is no longer alone.")]
     public static partial void MetOthersOnLoopback(ILogger logger);
+
+    [LoggerMessage(138, LogLevel.Warning, "This instance shares no entry, lock or limit with others. {Reason}")]
+    public static partial void ListensOnOtherFamily(ILogger logger, string reason);
 }

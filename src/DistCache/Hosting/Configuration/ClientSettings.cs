@@ -11,7 +11,7 @@ internal static class ClientSettings
         if (options.Cluster is { Role: ClusterRole.Client, Seeds.Count: 0, SeedFinder: null })
         {
             yield return "Cluster.Role is Client, but the node has no seeds or no port, so it cannot find a server. "
-                + "Set Cluster.Seeds to the servers and Cluster.Listen, for example to \"0.0.0.0:7600\". "
+                + "Set Cluster.Seeds to the servers and Cluster.Listen, for example to \"*:7600\". "
                 + "For a local cache, set Cluster.Role to Server.";
         }
 

@@ -61,7 +61,7 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         {
             failures.Add(
                 "Cluster.FindSeeds was called but Cluster.Listen is not set, so the node joins no cluster. "
-                    + "Set Cluster.Listen, for example to \"0.0.0.0:7600\"."
+                    + "Set Cluster.Listen, for example to \"*:7600\"."
             );
         }
 
@@ -70,7 +70,7 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
             failures.Add(
                 "Cluster.Seeds has entries but Cluster.Listen is not set: "
                     + "a node that joins a cluster must be reachable by the others. "
-                    + "Set Cluster.Listen, for example to \"0.0.0.0:7600\"."
+                    + "Set Cluster.Listen, for example to \"*:7600\"."
             );
         }
 

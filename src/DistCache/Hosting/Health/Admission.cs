@@ -13,9 +13,10 @@ namespace DistCache.Hosting;
 /// <item>if a server of its cluster has been admitted, whatever the seeds say;</item>
 /// <item>or else if no seed refuses this node or any server that it has found, and it has waited for silent seeds.</item>
 /// </list>
-/// An admission is never taken back, so no later fault takes all nodes out of service.
+/// An admission is never taken back, so no later fault takes all nodes out of service. The one exception is a node that nobody has ever
+/// reached, and whose seeds turn out to have <see cref="AddressFamilies">only addresses on which it cannot listen</see>.
 /// </summary>
-internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILogger logger)
+internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILogger logger, string? listen = null)
 {
     // What a node that is not admitted yet says of its own seeds, in NodeStatus.Admission. It never passes on what other members have
     // said, because two nodes could then wait for each other for ever.
@@ -46,6 +47,7 @@ internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILo
     private volatile string _ownSeeds = Asking;
     private volatile bool _isStopped;
     private long? _firstAskedAt;
+    private bool _hasReachedItself;
 
     /// <summary>Why the node is not admitted; null once it is.</summary>
     public string? Obstacle => _obstacle;
@@ -84,12 +86,27 @@ internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILo
                 + "If that lasts, check Cluster.Advertise, the firewall, and that no step of a change of security was skipped.",
             _ => null,
         };
+        obstacle = FindMismatch(membership) ?? obstacle;
 
         // To a node that has closed its connections, all seeds seem silent.
         _obstacle = _isStopped ? _obstacle : obstacle;
     }
 
     private async Task RunAsync(IMembership membership)
+    {
+        await AskUntilAdmittedAsync(membership).ConfigureAwait(false);
+
+        // A DNS name may get its first address only now.
+        while (!_isStopped && !membership.WasReached && !_hasReachedItself)
+        {
+            await time.DelayAsync(AddressFamilies.Interval, CancellationToken.None).ConfigureAwait(false);
+            await (FindMismatch(membership) is null ? Task.CompletedTask : AskUntilAdmittedAsync(membership)).ConfigureAwait(false);
+        }
+    }
+
+    private string? FindMismatch(IMembership membership) => _hasReachedItself ? null : AddressFamilies.FindMismatch(listen, membership);
+
+    private async Task AskUntilAdmittedAsync(IMembership membership)
     {
         var (startedAt, isReported) = (time.GetTimestamp(), false);
         for (var round = 0L; !_isStopped; round++)
@@ -102,7 +119,8 @@ internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILo
                 return;
             }
 
-            if (!isReported && !_isStopped && (_ownSeeds == Refused || time.GetElapsedTime(startedAt) > 5 * AnswerTimeout))
+            var isMistake = _ownSeeds == Refused || FindMismatch(membership) is not null;
+            if (!isReported && !_isStopped && (isMistake || time.GetElapsedTime(startedAt) > 5 * AnswerTimeout))
             {
                 isReported = true;
                 Log.NotReady(logger, obstacle);
@@ -158,6 +176,7 @@ internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILo
         // An exchange without records only asks for the members. A seed that has refused counts even while its DNS name does not resolve.
         PeerAddress[] seeds = [.. listed.Addresses.Union(listed.IsComplete ? [] : _refusals.Keys.Union(membership.RejectingSeeds))];
         var replies = await Task.WhenAll(seeds.Select(seed => SendAsync(seed, new ExchangeRequest([])))).ConfigureAwait(false);
+        _hasReachedItself |= Array.Exists(replies, static reply => reply is PeerFault { Kind: FaultKind.Self });
         if (FindRefusal(seeds, replies) is { } refusal)
         {
             _ownSeeds = Refused;

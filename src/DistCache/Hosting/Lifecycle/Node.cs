@@ -98,7 +98,7 @@ internal sealed class Node : IPeerHandler
         RuntimeHelpers.RunClassConstructor(typeof(Operation).TypeHandle);
         Caches = new NodeCaches(Engine);
         Imbalance = new ImbalanceDetector(Engine.Topology, Engine.Context.Store, time, Logger);
-        Admission = HasPort && Options.HasReadinessCheck ? new Admission(_transport, time, Logger) : null;
+        Admission = HasPort && Options.HasReadinessCheck ? new Admission(_transport, time, Logger, Options.Cluster.Listen) : null;
 
         _operations = new OperationRecorder(Caches.Entrance.HotKeys, time);
         var historyTimers = HasPort ? time : seams.LocalSweepTime ?? time;
@@ -206,6 +206,10 @@ internal sealed class Node : IPeerHandler
         if (Admission is not null)
         {
             await Admission.StartAsync(Engine.Membership.Current!, cluster.JoinTimeout, cancellationToken).ConfigureAwait(false);
+        }
+        else
+        {
+            AddressFamilies.Watch(Engine.Context, cluster.Listen!, Engine.Membership.Current!);
         }
 
         async Task<IMembership> CreateMembershipAsync()

@@ -44,7 +44,7 @@ public sealed class OptionsValidationTests
             "first-last"
         );
         yield return Case(o => o.Cluster.Advertise = "localhost:0", "Cluster.Advertise", "localhost:0", "1 to 65535");
-        yield return Case(o => o.Cluster.Seeds.Add("localhost:7600"), "Cluster.Listen", "Cluster.Seeds", "0.0.0.0:7600");
+        yield return Case(o => o.Cluster.Seeds.Add("localhost:7600"), "Cluster.Listen", "Cluster.Seeds", "*:7600");
         yield return Case(
             o =>
             {

@@ -124,6 +124,22 @@ internal sealed class AdmissionTests
         Assert.That(_admission.Obstacle, Does.Contain("Cluster.Advertise"));
     }
 
+    [TestCase("0.0.0.0:7600", "[fd00::5]:7600", FaultKind.NotListening, false)]
+    [TestCase("0.0.0.0:7600", "[fd00::5]:7600", FaultKind.Self, true)]
+    [TestCase("0.0.0.0:7600", "[fd00::5]:7600 10.0.0.5:7600", FaultKind.NotListening, true)]
+    [TestCase("0.0.0.0:7600", "[::ffff:10.0.0.5]:7600", FaultKind.NotListening, true)]
+    [TestCase("[::]:7600", "[fd00::5]:7600", FaultKind.NotListening, true)]
+    public async Task FirstNode_IsAdmitted_OnlyIfItsSeedsCanLeadToItsPort(string listen, string seeds, FaultKind reply, bool isAdmitted)
+    {
+        var admission = new Admission(_replies, _time, NullLogger.Instance, listen);
+        _membership.Seeds = new([.. seeds.Split(' ').Select(PeerAddressRange.Parse)], IsComplete: true);
+        (_membership.WasReached, _replies.OfMember) = (false, new PeerFault(reply, "The reason."));
+
+        await admission.AskAsync(_membership);
+
+        Assert.That(admission.Obstacle, isAdmitted ? Is.Null : Does.Contain("Cluster.Listen"));
+    }
+
     private static Member MemberAt(string name) =>
         new(new MemberRecord(new(NodeName.Parse(name), 1), 0, MemberState.Alive, new(name, 1), "", 1), IsSettled: true);
 

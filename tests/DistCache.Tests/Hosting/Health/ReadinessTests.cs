@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using DistCache.Tests.Membership;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -122,6 +123,49 @@ internal sealed class ReadinessTests
     }
 
     [Test]
+    public async Task Node_OnIPv4WhoseSeedsHaveOnlyIPv6Addresses_IsNotReady([Values] bool areListedLate)
+    {
+        var port = FreePorts.Take();
+        string[] seeds = areListedLate ? [] : [$"[::1]:{port}"];
+        var host = await StartAsync([], options =>
+        {
+            options.Cluster.Listen = $"0.0.0.0:{port}";
+            options.Cluster.FindSeeds(_ => new(seeds));
+        });
+        if (areListedLate)
+        {
+            await WaitUntilReadyAsync(host);
+            seeds = [$"[::1]:{port}"];
+            await Wait.UntilAsync(async () => (await ReadAsync(host)).Status == HealthStatus.Unhealthy);
+        }
+
+        await AssertNotReadyAsync(host, $"Set Cluster.Listen to \"*:{port}\"");
+
+        seeds = [.. seeds, $"127.0.0.1:{port}"];
+        await WaitUntilReadyAsync(host);
+    }
+
+    [Test]
+    public async Task Node_OnIPv4WithIPv6SeedsAndWithoutTheCheck_Warns()
+    {
+        var log = new LineLogger();
+        await StartAsync(
+            [],
+            static options =>
+            {
+                options.Cluster.ReadinessCheck = false;
+                options.Cluster.Seeds.Add(options.Cluster.Listen!.Replace("127.0.0.1", "[::1]", StringComparison.Ordinal));
+            },
+            log
+        );
+
+        await Wait.UntilAsync(
+            () => log.Lines.Any(static line => $"{line}".Contains("accepts only IPv4", StringComparison.Ordinal)),
+            "the node warns"
+        );
+    }
+
+    [Test]
     public async Task Client_IsReadyFromItsFirstServerOn_AlsoWhenAllServersAreGone()
     {
         var address = $"127.0.0.1:{FreePorts.Take()}";
@@ -164,11 +208,12 @@ internal sealed class ReadinessTests
             $"the check says \"{reason}\""
         );
 
-    private async Task<IHost> StartAsync(IHost[] seeds, Action<DistCacheOptions>? configure = null)
+    private async Task<IHost> StartAsync(IHost[] seeds, Action<DistCacheOptions>? configure = null, LineLogger? log = null)
     {
         var listen = $"127.0.0.1:{FreePorts.Take()}";
         var host = NodeRegistration.BuildHost(
             seeds is [] ? null : string.Join(',', seeds.Select(static seed => seed.Services.Address())),
+            log,
             configure: options =>
             {
                 (options.Strict, options.Secret, options.Cluster.Listen) = (true, Secret, listen);
