@@ -22,6 +22,7 @@ internal sealed class SafetyRules(ClusterReport report)
         ("one-zone", static rules => rules.CompareZones()),
         ("no-majority-rule", static rules => rules.FindUnguardedLocks()),
         ("no-quorum", static rules => rules.FindStoppedLocks()),
+        ("no-lock-recovery", static rules => rules.FindLocksWithoutRecovery()),
         ("split", static rules => rules.CompareSlotMaps()),
         ("cut-off", static rules => rules.FindCutOffServers()),
         ("no-answer", static rules => rules.FindSilentMembers()),
@@ -160,6 +161,13 @@ internal sealed class SafetyRules(ClusterReport report)
     private IEnumerable<Finding> FindStoppedLocks() =>
         ByProblem(static node => node.Details?.LockProblem, "If this lasts for more than 30 s, follow docs/runbook-lost-node.md.");
 
+    private IEnumerable<Finding> FindLocksWithoutRecovery() =>
+        ByProblem(
+            static node => node.Details?.LockRecoveryProblem,
+            "See docs/discovery.md, or be ready to follow docs/runbook-lost-node.md.",
+            Finding.Note
+        );
+
     private Finding[] CompareSlotMaps() =>
         Compare(
             "The slot map",
@@ -234,8 +242,8 @@ internal sealed class SafetyRules(ClusterReport report)
         return groups.Length < 2 ? [] : About(groups.SelectMany(static group => group), $"{subject} differs: {values}.", remedy);
     }
 
-    private IEnumerable<Finding> ByProblem(Func<MemberReport, string?> problemOf, string remedy) =>
-        _members.GroupBy(problemOf).SelectMany(group => group.Key is { } problem ? About(group, problem, remedy) : []);
+    private IEnumerable<Finding> ByProblem(Func<MemberReport, string?> problemOf, string remedy, string level = Finding.Unsafe) =>
+        _members.GroupBy(problemOf).SelectMany(group => group.Key is { } problem ? About(group, problem, remedy, level) : []);
 
     /// <summary>One finding, or none if there are no such nodes. <see cref="Apply"/> adds the id.</summary>
     private static Finding[] About(IEnumerable<MemberReport> nodes, string problem, string remedy, string level = Finding.Unsafe) =>

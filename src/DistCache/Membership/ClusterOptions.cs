@@ -112,11 +112,20 @@ public sealed class ClusterOptions
 
     /// <summary>
     /// Whether the cluster finds out by itself that a silent member is gone for good, so that locks and sessions no longer wait for it.
-    /// Default: true. A member is gone when a DNS name, a file, a URL or <see cref="FindSeeds"/> has stopped listing it, when its address
-    /// on this machine refuses connections, or when another member has its address. Turn this off if a cut-off instance can get an outdated
-    /// list of seeds for more than 30 s. A lost majority then needs <c>DistCacheCluster.ForgetAsync</c>.
+    /// Default: true. A member is gone when a file, a URL, <see cref="FindSeeds"/> or a DNS name with <see cref="TrustDnsSeeds"/> has
+    /// stopped listing it, when its address on this machine refuses connections, or when another member has its address. Turn this off if
+    /// a cut-off instance can get an outdated list of seeds for more than 30 s. A lost majority then needs
+    /// <c>DistCacheCluster.ForgetAsync</c>.
     /// </summary>
     public bool DetectGoneMembers { get; set; } = true;
+
+    /// <summary>
+    /// Whether a member is gone when the DNS names in <see cref="Seeds"/> have stopped listing it. Default: true in Kubernetes, which sets
+    /// the environment variable <c>KUBERNETES_SERVICE_HOST</c>, and false elsewhere. Turn this on only if both sides of a network
+    /// partition get the same answers, as with Docker Compose or Amazon ECS. With Docker Swarm they do not, and a lock would get two
+    /// holders.
+    /// </summary>
+    public bool? TrustDnsSeeds { get; set; }
 
     /// <summary>
     /// Whether reads and writes between two nodes use DistCache's own framing of gRPC, which takes much less CPU time than Grpc.Net.Client

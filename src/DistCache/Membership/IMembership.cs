@@ -20,6 +20,9 @@ internal interface IMembership : IPeerHandler, IAsyncDisposable
     /// <inheritdoc cref="ISeedSource.Name"/>
     string? SeedSource => null;
 
+    /// <inheritdoc cref="ISeedSource.IsTrusted"/>
+    bool IsSeedSourceTrusted => false;
+
     /// <summary>A node responds at a seed's address and rejects this node.</summary>
     bool IsRejected { get; }
 

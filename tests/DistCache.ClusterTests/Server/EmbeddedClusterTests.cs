@@ -54,6 +54,23 @@ internal sealed class EmbeddedClusterTests : ServerTest
     }
 
     [Test]
+    public async Task Check_WhereLocksWouldNotRecover_HasANoteOnceTheyAreUsed()
+    {
+        await using var cluster = CreateCluster(
+            2,
+            "--DistCache:Replication:MajorityLocks=true",
+            "--DistCache:Cluster:DetectGoneMembers=false"
+        );
+        await cluster.StartAllAsync();
+        await RunAsync($"may-stop {Peers} --wait 5m");
+        Assert.That(await CheckAsync(Peers, exitCode: 0), Has.None.Contain("no-lock-recovery"));
+
+        Assert.That(await cluster[0].TryLockAndRenewAsync("job", TimeSpan.FromSeconds(30)), Is.Not.Null);
+
+        Assert.That(await CheckAsync(Peers, exitCode: 0), Has.One.Match("^note no-lock-recovery node-1.*DetectGoneMembers is off"));
+    }
+
+    [Test]
     public async Task Jobs_WithOnlyTheApplicationsFiles_UseThePeerPortsAndTheSecretFile()
     {
         const string Example = "hq3e9H7z2JfS64Hg3ML5FjS/iLB0ar/duzT7ho/Nb3g=";

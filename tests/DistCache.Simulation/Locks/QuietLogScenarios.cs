@@ -7,6 +7,7 @@ internal sealed class QuietLogScenarios : MajorityScenario
     private const int MemberChanged = 200;
     private const int VotersChanged = 690;
     private const int LocksRefused = 691;
+    private const int FixedSeeds = 696;
 
     private IEnumerable<int> Events => Simulation.Trace.Events.Keys.Select(static logged => logged.EventId).Distinct();
 
@@ -25,7 +26,7 @@ internal sealed class QuietLogScenarios : MajorityScenario
 
         Stop([.. Simulation.RunningNodes]);
 
-        int[] expected = takesLock ? [NodeStopped, MemberChanged, VotersChanged] : [NodeStopped, MemberChanged];
+        int[] expected = takesLock ? [NodeStopped, MemberChanged, VotersChanged, FixedSeeds] : [NodeStopped, MemberChanged];
         Assert.That(Events, Is.EquivalentTo(expected), Simulation.Describe);
     }
 

@@ -85,4 +85,22 @@ internal static partial class Log
             + "pause of this process."
     )]
     public static partial void ServerFenced(ILogger logger, string source, double seconds);
+
+    [LoggerMessage(
+        EventId = 696,
+        Message = "{Problem} A lost majority otherwise needs \"distcache forget\": see docs/runbook-lost-node.md."
+    )]
+    public static partial void LocksWillNotRecover(ILogger logger, LogLevel level, string problem);
+
+    [LoggerMessage(
+        697,
+        LogLevel.Warning,
+        "This server begins to grant renewing locks alone, although the DNS has no address for {Source}. That is right for the first "
+            + "instance on a platform that lists only healthy instances. If other instances run, a lock can have two holders: correct "
+            + "Cluster.Seeds, or start the first instance alone."
+    )]
+    public static partial void FoundedWithoutSeeds(ILogger logger, string source);
+
+    [LoggerMessage(698, LogLevel.Warning, "Cluster.TrustDnsSeeds has no effect, because {Reason}. Remove it.")]
+    public static partial void TrustInDnsUnused(ILogger logger, string reason);
 }

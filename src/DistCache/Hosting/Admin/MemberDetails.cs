@@ -52,6 +52,13 @@ public sealed class MemberDetails
     [JsonInclude]
     public string? LockProblem { get; internal set; }
 
+    /// <summary>
+    /// Why renewing locks would not recover from a lost majority without an operator. Null if they would, if no such lock has been asked
+    /// for, or if the member runs release 0.5 or earlier.
+    /// </summary>
+    [JsonInclude]
+    public string? LockRecoveryProblem { get; internal set; }
+
     /// <summary>Why saved files of the cluster are not loaded yet; null if no files wait, or if the member runs release 0.4.</summary>
     [JsonInclude]
     public string? FileProblem { get; internal set; }

@@ -27,7 +27,7 @@ internal sealed class OwnDetails(
         var health = admission?.Obstacle is { } obstacle
             ? HealthCheckResult.Unhealthy(obstacle)
             : await check.CheckHealthAsync(context).ConfigureAwait(false);
-        var (security, view) = (new PeerSecurity(options), topology.Current);
+        var (security, view, voters) = (new PeerSecurity(options), topology.Current, locks.Majority.Describe());
         return new MemberDetails
         {
             Health = health.Status,
@@ -42,7 +42,8 @@ internal sealed class OwnDetails(
             AcceptedWays = security.AcceptedWays,
             UnfinishedChange = security.UnfinishedChange,
             SecretProblem = GuessableSecrets.Describe(options),
-            LockProblem = locks.Majority.Describe()?.Problem,
+            LockProblem = voters?.Problem,
+            LockRecoveryProblem = voters?.RecoveryProblem?.Text,
             FileProblem = restart.FindWaitForFiles(),
             CutOffServers = [.. absent.FindUnexplained().Select(static server => server.Identity.Name.ToString())],
             Carrier = countDataChannels() switch

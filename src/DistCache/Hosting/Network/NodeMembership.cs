@@ -1,3 +1,5 @@
+using System.Net;
+using DistCache.Diagnostics;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -46,7 +48,8 @@ internal static class NodeMembership
         {
             OwnAddress = cluster.Advertise is null && AdvertisedAddress.IsWildcard(bound, out _) ? new OwnAddress(bound, isGuess) : null,
         };
-        return new GossipLoop(settings, transport, time, Random.Shared, SeedsOf(cluster, logger), logger);
+        var source = SeedsOf(cluster, Environment.GetEnvironmentVariable, logger);
+        return new GossipLoop(settings, transport, time, Random.Shared, source, logger);
     }
 
     /// <summary>What a node with these options tells others about itself in its member record.</summary>
@@ -93,11 +96,39 @@ internal static class NodeMembership
         | Quorum.FeaturesOf(options.Replication.WriteAck)
         | (options.Persistence.Folder is null ? PeerFeatures.None : PeerFeatures.Persistence);
 
-    private static ISeedSource SeedsOf(ClusterOptions cluster, ILogger logger)
+    /// <summary>In Kubernetes all DNS servers answer from one list. Elsewhere each machine may have a list of its own.</summary>
+    public static ISeedSource SeedsOf(ClusterOptions cluster, Func<string, string?> readVariable, ILogger logger)
     {
-        var listed = CombinedSeedSource.Parse(cluster.Seeds, logger);
-        return cluster.SeedFinder is { } find ? new CombinedSeedSource([listed, PolledSeedSource.OfFunction(find, logger)]) : listed;
+        var trustsNames = cluster.TrustDnsSeeds ?? !string.IsNullOrEmpty(readVariable("KUBERNETES_SERVICE_HOST"));
+        List<ISeedSource> sources = [.. cluster.Seeds.Select(entry => CombinedSeedSource.SourceOf(entry, logger, trustsNames))];
+        if (cluster.SeedFinder is { } find)
+        {
+            sources.Add(PolledSeedSource.OfFunction(find, logger));
+        }
+
+        return new CombinedSeedSource(sources);
     }
+
+    /// <summary>A local cache ignores all settings of the cluster, which may come from a file that all environments share.</summary>
+    public static void WarnIfUnused(ClusterOptions cluster, ILogger logger)
+    {
+        if (cluster is not { Listen: not null, TrustDnsSeeds: { } isTrusted })
+        {
+            return;
+        }
+
+        if (isTrusted && !cluster.DetectGoneMembers)
+        {
+            Log.TrustInDnsUnused(logger, "Cluster.DetectGoneMembers is off");
+        }
+        else if (!cluster.Seeds.Any(IsName))
+        {
+            Log.TrustInDnsUnused(logger, "Cluster.Seeds has no DNS name");
+        }
+    }
+
+    private static bool IsName(string entry) =>
+        !CombinedSeedSource.IsList(entry) && PeerAddressRange.TryParse(entry, out var seed) && !IPAddress.TryParse(seed.Host, out _);
 
     /// <summary>Maps the bound port to the advertised port at the same position in its range, as with published container ports.</summary>
     private static PeerAddress Advertised(PeerAddressRange advertise, PeerAddressRange listen, int port) =>

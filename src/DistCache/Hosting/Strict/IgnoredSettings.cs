@@ -20,6 +20,7 @@ internal static class IgnoredSettings
         ClientSettings.WarnIfUnused(options, logger);
         ProtectedPrefixes.WarnIfUnused(options.Memory, logger);
         FolderPath.WarnIfUnused(options, logger);
+        NodeMembership.WarnIfUnused(options.Cluster, logger);
     }
 
     /// <summary>Lets <paramref name="warn"/> log its warnings, or refuses them.</summary>

@@ -9,6 +9,7 @@ namespace DistCache.Locks;
 /// </summary>
 internal sealed class ElectorateLog(LocalVoter voter, ILogger logger)
 {
+    private readonly HashSet<string> _recoveryProblems = [];
     private string[] _voters = [];
     private (string? Text, LogLevel Level) _problem;
     private bool _hasWarnedOfSetting;
@@ -36,6 +37,11 @@ internal sealed class ElectorateLog(LocalVoter voter, ILogger logger)
         if (status.Warning is { } warning && !_hasWarnedOfSetting)
         {
             Log.ServersDoNotVote(logger, warning);
+        }
+
+        if (status.RecoveryProblem is { } recovery && !voter.State.IsLeaving && _recoveryProblems.Add(recovery.Reason))
+        {
+            Log.LocksWillNotRecover(logger, recovery.IsChosen ? LogLevel.Information : LogLevel.Warning, recovery.Text);
         }
 
         (_voters, _problem, _hasWarnedOfSetting) = ([.. status.Voters], (status.Problem, level), status.Warning is not null);

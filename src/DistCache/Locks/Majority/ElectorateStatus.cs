@@ -11,6 +11,9 @@ internal sealed record ElectorateStatus(string[] Voters, string[] Missing, strin
     /// <summary>This node sees no quorum of its voters, or has no voters and may not choose any.</summary>
     public bool LacksMajority { get; init; }
 
+    /// <summary>Null if a lost majority would recover by itself, or if no node has asked for a renewing lock.</summary>
+    public RecoveryProblem? RecoveryProblem { get; init; }
+
     /// <summary>Why a lock can still get two holders; null if all servers follow the rule.</summary>
     public string? Warning =>
         NonVoters.Length == 0

@@ -10,8 +10,8 @@ namespace DistCache.Locks;
 /// <item>The source of seeds lists this server. Then the other side sees it listed too, and waits for it.</item>
 /// <item>All rivals answer. Then there is no other side, so an outage of the source alone stops nothing.</item>
 /// </list>
-/// A source that names only some of the instances cannot decide which are gone. A server that notices this takes back its promise, which
-/// turns the source's verdict off for the next electorate, and the fence once all rivals know that electorate.
+/// A source that is not trusted, or that names only some of the instances, cannot decide which are gone. A server then takes back its
+/// promise, which turns the source's verdict off for the next electorate, and the fence once all rivals know that electorate.
 /// docs/decisions/0045 has the argument.
 /// </summary>
 internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCalls calls)
@@ -51,14 +51,14 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
         TakeListing();
         Report();
         UpdatePromise();
-        var isPartial = listing.OverlooksServer && localVoter.State.Self.Fences;
-        var isDue = isPartial || localVoter.AwaitsRelease || (localVoter.NeedsLease && localVoter.LeaseLeft <= RenewalMargin);
+        var mustWithdraw = (!_gone.IsSourceTrusted || listing.OverlooksServer) && localVoter.State.Self.Fences;
+        var isDue = mustWithdraw || localVoter.AwaitsRelease || (localVoter.NeedsLease && localVoter.LeaseLeft <= RenewalMargin);
 
         // A server whose source has never answered does not know who its rivals are.
         if (isDue && listing.HasAnswered && !(_surveyedAt is { } last && context.Time.GetElapsedTime(last) < SurveyInterval))
         {
             _gone.Hurry();
-            await AskRivalsAsync(isPartial).ConfigureAwait(false);
+            await AskRivalsAsync(mustWithdraw).ConfigureAwait(false);
         }
     }
 
@@ -77,7 +77,7 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
     private void UpdatePromise()
     {
         var electorate = localVoter.State.Electorate;
-        if (_gone.Listing is { HasAnswered: true, ListsAllServers: true })
+        if (_gone.IsSourceTrusted && _gone.Listing is { HasAnswered: true, ListsAllServers: true })
         {
             localVoter.Promise(fences: true);
         }
@@ -87,7 +87,7 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
         }
     }
 
-    private async Task AskRivalsAsync(bool isPartial)
+    private async Task AskRivalsAsync(bool mustWithdraw)
     {
         var askedAt = Moment.Now(context.Time);
         _surveyedAt = askedAt.Timestamp;
@@ -99,7 +99,7 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
         }
 
         localVoter.RenewLease(askedAt);
-        if (isPartial)
+        if (mustWithdraw)
         {
             localVoter.Promise(fences: false);
         }

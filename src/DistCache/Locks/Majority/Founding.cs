@@ -1,3 +1,4 @@
+using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Protocol;
@@ -44,7 +45,7 @@ internal sealed class Founding(NodeContext context, LocalVoter localVoter, Voter
 
         var holdOff = survey.States.Select(static state => state.HoldOffMilliseconds).DefaultIfEmpty().Max();
         var isNewCluster = holdOff == 0;
-        _waitsForListedSeeds |= isNewCluster && _rules.FindSilentInstance(survey) is not null;
+        _waitsForListedSeeds |= isNewCluster && _rules.FindSilentInstance(membership, survey) is not null;
         _obstacle = _rules.FindObstacle(membership, survey, age, isNewCluster);
         if (_obstacle is not null && age < FirstElectorate.ExtendedLimit)
         {
@@ -58,6 +59,10 @@ internal sealed class Founding(NodeContext context, LocalVoter localVoter, Voter
         else if (_obstacle is null)
         {
             await FoundAsync(survey, holdOff, startedAt).ConfigureAwait(false);
+            if (localVoter.State.Electorate is not null && _rules.MayBeUnlistedFirst(membership))
+            {
+                Log.FoundedWithoutSeeds(context.Logger, context.Gone.Source!);
+            }
         }
     }
 

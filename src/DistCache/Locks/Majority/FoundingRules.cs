@@ -27,15 +27,23 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
     /// <param name="isNewCluster">No server of the survey has just abandoned a lineage.</param>
     public string? FindObstacle(IMembership membership, Survey survey, TimeSpan age, bool isNewCluster) =>
         FindLackOfServers(survey)
-        ?? FindLackOfAnswers(survey)
-        ?? (isNewCluster ? FindUnmetServers(membership, survey, age) ?? FindSilentInstance(survey) : null);
+        ?? FindLackOfAnswers(membership, survey)
+        ?? (isNewCluster ? FindUnmetServers(membership, survey, age) ?? FindSilentInstance(membership, survey) : null);
+
+    /// <summary>
+    /// A DNS name may list only healthy instances, as in Docker Swarm. A first instance that takes a lock before it is healthy would then
+    /// wait for itself. A trusted name lists every instance, and a failed look-up or another member suggests that a cluster is running.
+    /// </summary>
+    public bool MayBeUnlistedFirst(IMembership membership) =>
+        _gone is { Source: not null, IsSourceTrusted: false, Listing.HasKnownOthers: false }
+        && membership.Seeds is { Listed: null or [], HasEverHadOutage: false };
 
     /// <summary>
     /// The platform says that these instances run. Even one of them may have all voters, because an electorate shrinks with its side of a
     /// partition, while any number of new servers may start on the other side. But several sources are usually one DNS name for each
     /// machine, which nobody removes when a machine dies. With those, the larger side may found.
     /// </summary>
-    public string? FindSilentInstance(Survey survey)
+    public string? FindSilentInstance(IMembership membership, Survey survey)
     {
         PeerAddress[] silent =
         [
@@ -47,15 +55,19 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
         var isOutnumbered =
             CombinedSeedSource.NamesSeveral(_gone.Source)
             && silent.Length < survey.States.Count(static state => state is not { IsFenced: true, IsLeaving: true });
-        return silent.Length > 0 && !isOutnumbered
+        return silent.Length > 0 && !isOutnumbered && !MayBeUnlistedFirst(membership)
             ? $"The seeds from {_gone.Source} list instances that do not answer and may hold locks, such as {silent[0]}. This ends when "
                 + "they answer, or when the seeds have dropped them. Repair the network, or remove dead instances from that source."
             : null;
     }
 
-    /// <summary>An unlisted server that founds beside silent seeds could never renew its lease.</summary>
+    /// <summary>
+    /// No lineage may rely on a source that is not trusted. And an unlisted server that founds beside silent seeds could never renew its
+    /// lease.
+    /// </summary>
     public bool MustTakePromiseBack(Survey survey) =>
-        localVoter.State.Self.Fences && !_gone.Listing.ListsAllServers && survey.FindUnaccounted(FindRivals()).Any();
+        localVoter.State.Self.Fences
+        && (!_gone.IsSourceTrusted || (!_gone.Listing.ListsAllServers && survey.FindUnaccounted(FindRivals()).Any()));
 
     private string? FindLackOfServers(Survey survey)
     {
@@ -72,14 +84,14 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
     /// <summary>
     /// With a dynamic source, a server must have heard from the source. After a fence, it must have heard from every rival.
     /// </summary>
-    private string? FindLackOfAnswers(Survey survey)
+    private string? FindLackOfAnswers(IMembership membership, Survey survey)
     {
         if (_gone.Source is not { } source)
         {
             return null;
         }
 
-        if (!_gone.Listing.HasAnswered && localVoter.State.Self.Fences)
+        if (!_gone.Listing.HasAnswered && localVoter.State.Self.Fences && !MayBeUnlistedFirst(membership))
         {
             return $"The seeds from {source} have never listed an instance, so this server cannot know whether others run. Correct "
                 + "Cluster.Seeds, or repair that source. A server that always runs alone needs no seeds.";
@@ -114,6 +126,7 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
 
         var isAnySilent =
             membership.Seeds is not { IsComplete: true }
+            || MayBeUnlistedFirst(membership)
             || !RemoteSeeds(membership).All(survey.HasAnswered)
             || context.Routing.Members.DeadServers.Any();
         if (isAnySilent)

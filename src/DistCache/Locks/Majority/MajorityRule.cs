@@ -72,6 +72,7 @@ internal sealed class MajorityRule
         if (Voter.Votes && _context.Gone.Source is not null)
         {
             // The promise holds from the start. Otherwise a server that crashes before its source lists it could never be declared gone.
+            // With a source that is not trusted, servers of release 0.5 may rely on the promise until the fence has taken it back.
             Voter.BeginFirstLease();
             Voter.Promise(fences: true);
             _context.Tasks.RepeatAsync(nameof(Fence), Fence.Interval, _fence.RenewAsync).Forget();
@@ -129,7 +130,11 @@ internal sealed class MajorityRule
         );
         _forgetting.Note(request.Forgotten);
         var state = Voter.Votes ? Voter.Handle(from.Name, request) : Voter.Read() with { Electorate = Votes.Electorate };
-        return Voter.Votes && state.Electorate is { UsesFence: true } electorate && !electorate.HasQuorum(_calls.IsPresent)
+        return
+            Voter.Votes
+            && _context.Gone.IsSourceTrusted
+            && state.Electorate is { UsesFence: true } electorate
+            && !electorate.HasQuorum(_calls.IsPresent)
             ? state with
             {
                 QuietMilliseconds = (int)_context.Gone.Listing.QuietTime.TotalMilliseconds,
@@ -158,6 +163,7 @@ internal sealed class MajorityRule
         )
         {
             LacksMajority = electorate is null ? _founding.Obstacle is not null : !electorate.HasQuorum(_calls.IsPresent),
+            RecoveryProblem = electorate is not null && Voter.AreLocksUsed ? RecoveryProblem.Find(_context.Gone, electorate) : null,
         };
     }
 
@@ -205,7 +211,7 @@ internal sealed class MajorityRule
         var outlook =
             missing.All(voter => _context.Gone.IsOnThisMachine(voter.Address))
                 ? "If their processes have ended, locks resume by themselves within a minute. "
-            : electorate.UsesFence && _context.Gone.Source is { } source
+            : electorate.UsesFence && _context.Gone is { IsSourceTrusted: true, Source: var source }
                 ? $"Locks resume by themselves about 2 minutes after the seeds from {source} have dropped all silent instances. "
             : "";
         if (outlook.Length > 0 && FindSilentSeed(missing) is { } seed)

@@ -80,6 +80,8 @@ internal sealed class GossipLoop : IMembership
 
     public string? SeedSource => _seedConnector.SourceName;
 
+    public bool IsSeedSourceTrusted => _seedConnector.IsSourceTrusted;
+
     /// <summary>This node's name and current incarnation, which may be higher than at its start.</summary>
     public NodeIdentity Self => View.Self.Record.Identity;
 

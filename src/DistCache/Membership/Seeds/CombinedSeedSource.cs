@@ -4,7 +4,9 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Membership;
 
-/// <summary>Combines the addresses of several sources.</summary>
+/// <summary>
+/// Combines the addresses of several sources. Beside a trusted source, a DNS name that is not trusted only supplies addresses to dial.
+/// </summary>
 internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : ISeedSource
 {
     /// <summary>The prefix of a seed entry that names a file with addresses.</summary>
@@ -24,9 +26,17 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
         new CombinedSeedSource([.. entries.Select(entry => SourceOf(entry, logger))]);
 
     public string? Name { get; } =
-        sources.Select(static source => source.Name).OfType<string>().Order(StringComparer.Ordinal).ToArray() is [_, ..] names
+        sources
+            .Where(source => Lists(source, sources))
+            .Select(static source => source.Name)
+            .OfType<string>()
+            .Order(StringComparer.Ordinal)
+            .ToArray()
+            is [_, ..] names
             ? string.Join(NameSeparator, names)
             : null;
+
+    public bool IsTrusted { get; } = sources.Any(static source => source.IsTrusted);
 
     public bool HasChanged => sources.Any(source => source.HasChanged);
 
@@ -46,17 +56,19 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
     public async ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken)
     {
         var lists = await Task.WhenAll(sources.Select(source => source.ResolveAsync(cancellationToken).AsTask())).ConfigureAwait(false);
+        (ISeedSource Source, SeedList List)[] listing = [.. sources.Zip(lists).Where(part => Lists(part.First, sources))];
 
         // Fixed addresses must not make sources that have failed, or that are empty, look as if they had answered.
-        var hasAnswer = Name is null || sources.Zip(lists).Any(static part => part is ({ Name: not null }, { Listed: [_, ..] }));
+        var hasAnswer = Name is null || listing.Any(static part => part is ({ Name: not null }, { Listed: [_, ..] }));
         return new SeedList([.. lists.SelectMany(list => list.Ranges).Distinct()], lists.All(list => list.IsComplete))
         {
-            Listed = hasAnswer ? [.. lists.SelectMany(list => list.Listed ?? []).Distinct()] : null,
+            Listed = hasAnswer ? [.. listing.SelectMany(part => part.List.Listed ?? []).Distinct()] : null,
             HasOutage = lists.Any(static list => list.HasOutage),
         };
     }
 
-    internal static ISeedSource SourceOf(string entry, ILogger logger)
+    /// <summary>The source of one entry of <see cref="Parse"/>.</summary>
+    public static ISeedSource SourceOf(string entry, ILogger logger, bool trustsNames = true)
     {
         if (IsList(entry))
         {
@@ -68,6 +80,10 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
         var address = PeerAddressRange.Parse(entry);
         return IPAddress.TryParse(address.Host, out _)
             ? new StaticSeedSource([address])
-            : PolledSeedSource.OfName(address, Dns.GetHostAddressesAsync, logger);
+            : PolledSeedSource.OfName(address, Dns.GetHostAddressesAsync, logger, trustsNames);
     }
+
+    /// <summary>Whether the source's answers count as <see cref="SeedList.Listed"/>.</summary>
+    private static bool Lists(ISeedSource source, IReadOnlyList<ISeedSource> all) =>
+        source.IsTrusted || source.Name is null || !all.Any(static other => other.IsTrusted);
 }

@@ -6,10 +6,14 @@ namespace DistCache.Membership;
 internal interface ISeedSource
 {
     /// <summary>
-    /// How the log shows a <em>dynamic</em> source, whose addresses can change, such as a DNS name; null for a fixed list. Only a dynamic
-    /// source can say that a member is gone.
+    /// How the log shows a <em>dynamic</em> source, whose addresses can change, such as a DNS name; null for a fixed list.
     /// </summary>
     string? Name { get; }
+
+    /// <summary>
+    /// Whether the source may say that a member is gone. It must be dynamic, and must tell both sides of a partition the same.
+    /// </summary>
+    bool IsTrusted => Name is not null;
 
     /// <summary>True if the addresses may have changed since they were last resolved. Checked at each tick, so it must be cheap.</summary>
     bool HasChanged => false;
@@ -31,6 +35,9 @@ internal readonly record struct SeedList(IReadOnlyList<PeerAddressRange> Ranges,
 
     /// <summary>A source is out of service. A name or a file that does not exist is no outage: it may list only ready instances.</summary>
     public bool HasOutage { get; init; }
+
+    /// <summary>This attempt or an earlier one of this process had an outage. <see cref="SeedConnector"/> sets it.</summary>
+    public bool HasEverHadOutage { get; init; }
 
     public IEnumerable<PeerAddress> Addresses => Ranges.SelectMany(static range => range.Addresses).Distinct();
 }

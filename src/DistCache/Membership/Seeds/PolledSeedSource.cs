@@ -19,13 +19,15 @@ namespace DistCache.Membership;
 /// <param name="keepsLast">While the source fails, the seeds of its last successful read are used.</param>
 /// <param name="hasChanged">See <see cref="ISeedSource.HasChanged"/>.</param>
 /// <param name="listsNobody">Whether an exception of <paramref name="read"/> only says that the source has no entry.</param>
+/// <param name="isTrusted">See <see cref="ISeedSource.IsTrusted"/>.</param>
 internal sealed class PolledSeedSource(
     string name,
     Func<CancellationToken, Task<(ISeedSource Seeds, string? Problem)>> read,
     ILogger logger,
     bool keepsLast = false,
     Func<bool>? hasChanged = null,
-    Func<Exception, bool>? listsNobody = null
+    Func<Exception, bool>? listsNobody = null,
+    bool isTrusted = true
 ) : ISeedSource
 {
     /// <summary>Limited because a node that is alone dials all addresses of a page at once. A cluster has at most 256 members.</summary>
@@ -46,13 +48,16 @@ internal sealed class PolledSeedSource(
     /// <summary>The name <c>localhost</c> says no more about the instances than a fixed address does.</summary>
     public string? Name => name.StartsWith("localhost:", StringComparison.OrdinalIgnoreCase) ? null : name;
 
+    public bool IsTrusted => isTrusted && Name is not null;
+
     public bool HasChanged => hasChanged?.Invoke() ?? false;
 
     /// <summary>A DNS name that resolves to any number of nodes, such as a headless service of Kubernetes.</summary>
     public static PolledSeedSource OfName(
         PeerAddressRange name,
         Func<string, CancellationToken, Task<IPAddress[]>> resolve,
-        ILogger logger
+        ILogger logger,
+        bool isTrusted = true
     ) =>
         new(
             name.ToString(),
@@ -62,7 +67,8 @@ internal sealed class PolledSeedSource(
                 return (new StaticSeedSource(addresses.Distinct().Select(address => name with { Host = address.ToString() })), null);
             },
             logger,
-            listsNobody: static failure => failure is SocketException { SocketErrorCode: SocketError.HostNotFound or SocketError.NoData }
+            listsNobody: static failure => failure is SocketException { SocketErrorCode: SocketError.HostNotFound or SocketError.NoData },
+            isTrusted: isTrusted
         );
 
     /// <summary>

@@ -30,12 +30,16 @@ internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogge
     private volatile StrongBox<SeedList>? _resolved;
     private long _askedAt = time.GetTimestamp();
     private int _dials;
+    private volatile bool _hasHadOutage;
 
     /// <inheritdoc cref="IMembership.SeedsAnswered"/>
     public event Action<SeedAnswer>? Answered;
 
     /// <inheritdoc cref="ISeedSource.Name"/>
     public string? SourceName => seeds.Name;
+
+    /// <inheritdoc cref="ISeedSource.IsTrusted"/>
+    public bool IsSourceTrusted => seeds.IsTrusted;
 
     /// <summary>Whether an extra attempt is allowed now.</summary>
     public bool MayReadEarly => time.GetElapsedTime(Volatile.Read(ref _askedAt)) >= ShortestInterval;
@@ -61,7 +65,12 @@ internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogge
             Answered?.Invoke(new SeedAnswer(listed.SelectMany(static range => range.Addresses).ToHashSet(), list.IsComplete, askedAt));
         }
 
-        _resolved = new(list);
+        if (list.HasOutage)
+        {
+            _hasHadOutage = true;
+        }
+
+        _resolved = new(list with { HasEverHadOutage = _hasHadOutage });
         if (list.IsComplete)
         {
             Forget(addresses);

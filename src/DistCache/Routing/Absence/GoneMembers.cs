@@ -7,7 +7,7 @@ namespace DistCache.Routing;
 /// Decides that a member is <em>gone</em>: it will not return, so nothing needs to wait for it. Silence never proves that, because a silent
 /// member may be running behind a partition. The evidence is one of these:
 /// <list type="bullet">
-/// <item>A dynamic source of seeds has dropped the member, and has listed this node all the while.</item>
+/// <item>A trusted source of seeds has dropped the member, and has listed this node all the while.</item>
 /// <item>The member's address is on this machine, and has refused connections for 10 s. A refusal from another machine proves nothing,
 /// because a firewall can send it.</item>
 /// <item>Another member answers at its address.</item>
@@ -32,8 +32,11 @@ internal sealed class GoneMembers(TimeProvider time, Func<PeerAddress, bool> isO
 
     public SeedListing Listing { get; } = new(time);
 
-    /// <summary>The name of the dynamic source that may declare members gone; null if there is none.</summary>
+    /// <summary>The name of the dynamic source of seeds; null if there is none, or if no member is ever to count as gone.</summary>
     public string? Source => isEnabled ? _membership?.SeedSource : null;
+
+    /// <summary>The source may declare members gone. Any other source only says which instances a founder must wait for.</summary>
+    public bool IsSourceTrusted => isEnabled && _membership?.IsSeedSourceTrusted == true;
 
     /// <summary>The dynamic source has never answered, but fixed addresses are among the seeds.</summary>
     public bool HasOnlyFixedSeeds => !Listing.HasAnswered && _membership?.Seeds is { Ranges: [_, ..] };
@@ -103,5 +106,5 @@ internal sealed class GoneMembers(TimeProvider time, Func<PeerAddress, bool> isO
 
     /// <summary>Whether the source has omitted the address for so long, and has listed this node in each of those answers.</summary>
     public bool IsOmitted(PeerAddress address, TimeSpan duration) =>
-        Source is not null && Listing.SelfListedFor >= duration && Listing.OmittedFor(address) >= duration;
+        IsSourceTrusted && Listing.SelfListedFor >= duration && Listing.OmittedFor(address) >= duration;
 }

@@ -46,9 +46,14 @@ internal sealed class SeedListing(TimeProvider time)
     private (long Since, long HeardAt)? _inherited;
 
     private volatile bool _hasAnswered;
+    private volatile bool _hasKnownOthers;
+    private long? _followedSince;
 
     /// <summary>Whether the source has ever listed anybody.</summary>
     public bool HasAnswered => _hasAnswered;
+
+    /// <summary>Whether this process has ever known another member.</summary>
+    public bool HasKnownOthers => _hasKnownOthers;
 
     /// <summary>The timestamp at which this node asked for the latest answer that has listed it; null if none has.</summary>
     public long? SelfListedAt
@@ -123,6 +128,32 @@ internal sealed class SeedListing(TimeProvider time)
         }
     }
 
+    /// <summary>Whether the source keeps listing a live server on and off, as a DNS server that returns a random subset does.</summary>
+    public bool Alternates
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _rows.Values.Any(row =>
+                    row is { IsLiveServer: true, LateOmissions: > 1 } && time.GetElapsedTime(row.UnlistedSince) < 2 * DropTime
+                );
+            }
+        }
+    }
+
+    /// <summary>Whether no attempt of the last minute had an answer from all parts of the source.</summary>
+    public bool LacksAnswers
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return (_series?.Until ?? _followedSince) is { } last && time.GetElapsedTime(last) > LongestLag;
+            }
+        }
+    }
+
     /// <summary>Must be called with each view.</summary>
     public void Follow(MembershipView view)
     {
@@ -130,11 +161,13 @@ internal sealed class SeedListing(TimeProvider time)
         lock (_lock)
         {
             _self = view.Self.Address;
+            _followedSince ??= now;
+            _hasKnownOthers |= view.Members.Any(member => member.Name != view.Self.Name);
             var live = view.Members.Where(static member => member.IsLive).ToLookup(static member => member.Address);
             foreach (var (_, row) in _rows.Where(pair => pair.Value.IsLive && !live.Contains(pair.Key)))
             {
                 row.Touch(now);
-                row.IsLive = false;
+                (row.IsLive, row.LateOmissions) = (false, 0);
             }
 
             foreach (var members in live)
@@ -336,6 +369,7 @@ internal sealed class SeedListing(TimeProvider time)
             {
                 row.Touch(now);
                 (row.IsListed, row.UnlistedSince) = (false, now);
+                row.LateOmissions += row.IsLive && time.GetElapsedTime(row.LiveSince) >= LongestLag ? 1 : 0;
             }
 
             row.WasOmittedAlive |= row.IsLive;
@@ -392,6 +426,9 @@ internal sealed class SeedListing(TimeProvider time)
 
         /// <summary>The source has listed the address again after an omission, while a live member had it.</summary>
         public bool WasRelisted { get; set; }
+
+        /// <summary>How often the source has stopped listing the live member, after the time in which caches may still disagree.</summary>
+        public int LateOmissions { get; set; }
 
         public long UnlistedSince { get; set; } = long.MinValue;
 

@@ -39,6 +39,8 @@ internal sealed class DelayedMembership : IMembership
 
     public string? SeedSource => _process.Loop.SeedSource;
 
+    public bool IsSeedSourceTrusted => _process.Loop.IsSeedSourceTrusted;
+
     public void ReadSeedsSoon() => _process.Loop.ReadSeedsSoon();
 
     public Task JoinAsync(CancellationToken cancellationToken) => _process.JoinAsync(cancellationToken);

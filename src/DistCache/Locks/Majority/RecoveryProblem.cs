@@ -1,0 +1,46 @@
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Locks;
+
+/// <summary>Why a majority whose machines are lost would wait for an operator.</summary>
+/// <param name="Reason">The rest of a sentence, and the remedy.</param>
+/// <param name="IsChosen">The settings plainly say so, and the operator has probably meant it.</param>
+internal sealed record RecoveryProblem(string Reason, bool IsChosen = false)
+{
+    private const string Remedy = "Use seeds that list every instance under its advertised address, such as a headless service.";
+
+    public string Text => $"If the machines of most servers are lost, renewing locks will not recover by themselves, because {Reason}";
+
+    /// <summary>Null if the locks would recover.</summary>
+    public static RecoveryProblem? Find(GoneMembers gone, Electorate electorate) =>
+        gone switch
+        {
+            { IsEnabled: false } => new("Cluster.DetectGoneMembers is off.", IsChosen: true),
+            { Source: null } => OfFixedSeeds(gone, electorate),
+            { IsSourceTrusted: false } => new(
+                $"the DNS answers for {gone.Source} are not trusted to say which instances are gone. Set Cluster.TrustDnsSeeds if all "
+                    + "machines get the same answers, as with Docker Compose or Amazon ECS, but never with Docker Swarm."
+            ),
+            { Listing.LacksAnswers: true } => new($"the seeds from {gone.Source} fail or are empty. Repair that source."),
+            { Listing: { OverlooksServer: true } or { Alternates: true } } => new(
+                $"the seeds from {gone.Source} list a virtual address, or only some of the servers. {Remedy}"
+            ),
+
+            // A new server promises only when the source has listed all servers, which may take a while.
+            { Listing.ListsAllServers: true } when !electorate.UsesFence && gone.Listing.SelfListedFor >= SeedListing.DropTime => new(
+                "not all voters rely on their seeds. Give all servers the same release, Cluster.Seeds, Cluster.DetectGoneMembers and "
+                    + "Cluster.TrustDnsSeeds."
+            ),
+            _ => null,
+        };
+
+    /// <summary>The end of a process on this machine shows without a source. Seeds that name no voter may be a virtual address.</summary>
+    private static RecoveryProblem? OfFixedSeeds(GoneMembers gone, Electorate electorate)
+    {
+        var namesNoVoter = gone.Listing.HasAnswered && !electorate.Voters.Any(voter => gone.Listing.IsListed(voter.Address));
+        return namesNoVoter || !electorate.Voters.All(voter => gone.IsOnThisMachine(voter.Address))
+            ? new($"fixed or virtual addresses in Cluster.Seeds cannot say which instances are gone. {Remedy}", IsChosen: !namesNoVoter)
+            : null;
+    }
+}
