@@ -119,11 +119,9 @@ internal sealed class DashboardHistoryTests
             "--urls=http://127.0.0.1:0",
             "--Logging:LogLevel:Default=Error",
         ]);
-        builder.Services.AddSingleton<NodeFactory.Substitute>(services => new Node(
-            services.GetRequiredService<IOptions<DistCacheOptions>>(),
-            clock,
-            clock
-        ));
+        builder.Services.AddSingleton(
+            NodeFactory.With(services => new Node(services.GetRequiredService<IOptions<DistCacheOptions>>(), clock, clock))
+        );
         builder.Services.AddDistCache(static options =>
             (options.Memory.SizeLimit, options.Memory.MaximumValueBytes, options.Memory.Eviction) = (12 << 20, 12 << 20, Eviction.None)
         );

@@ -44,11 +44,7 @@ internal sealed class PausedLocalCacheTests
     {
         var time = new ManualTime();
         await using var services = new ServiceCollection()
-            .AddSingleton<NodeFactory.Substitute>(provider => new Node(
-                provider.GetRequiredService<IOptions<DistCacheOptions>>(),
-                time,
-                time
-            ))
+            .AddSingleton(NodeFactory.With(provider => new Node(provider.GetRequiredService<IOptions<DistCacheOptions>>(), time, time)))
             .AddDistCacheHybridCache()
             .BuildServiceProvider();
         await check(services, "the node has started");

@@ -208,11 +208,7 @@ internal sealed class HistoryTests
     {
         var services = new ServiceCollection()
             .AddLogging()
-            .AddSingleton<NodeFactory.Substitute>(provider => new Node(
-                provider.GetRequiredService<IOptions<DistCacheOptions>>(),
-                time,
-                time
-            ));
+            .AddSingleton(NodeFactory.With(provider => new Node(provider.GetRequiredService<IOptions<DistCacheOptions>>(), time, time)));
         services.AddDistCache(static options =>
             (options.Memory.SizeLimit, options.Memory.MaximumValueBytes, options.Memory.Eviction) = (12 << 20, 12 << 20, Eviction.None)
         );

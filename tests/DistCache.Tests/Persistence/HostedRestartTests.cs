@@ -228,13 +228,15 @@ internal sealed class HostedRestartTests
                 configure?.Invoke(options);
             },
             services =>
-                services.AddSingleton<NodeFactory.Substitute>(provider => new Node(
-                    provider.GetRequiredService<IOptions<DistCacheOptions>>(),
-                    time ?? TimeProvider.System,
-                    time ?? TimeProvider.System,
-                    provider.GetRequiredService<ILoggerFactory>(),
-                    disk: disk
-                ))
+                services.AddSingleton(
+                    NodeFactory.With(provider => new Node(
+                        provider.GetRequiredService<IOptions<DistCacheOptions>>(),
+                        time ?? TimeProvider.System,
+                        time ?? TimeProvider.System,
+                        provider.GetRequiredService<ILoggerFactory>(),
+                        disk: disk
+                    ))
+                )
         );
 
     private string FolderOf(string name) => Path.Combine(_root.FullName, name);

@@ -72,13 +72,15 @@ internal abstract class FolderTest
             services.AddDistCacheHybridCache().AddDistCacheOutputCache();
             if (disk is not null || time is not null)
             {
-                services.AddSingleton<NodeFactory.Substitute>(provider => new Node(
-                    provider.GetRequiredService<IOptions<DistCacheOptions>>(),
-                    time ?? TimeProvider.System,
-                    time ?? TimeProvider.System,
-                    provider.GetRequiredService<ILoggerFactory>(),
-                    disk: disk
-                ));
+                services.AddSingleton(
+                    NodeFactory.With(provider => new Node(
+                        provider.GetRequiredService<IOptions<DistCacheOptions>>(),
+                        time ?? TimeProvider.System,
+                        time ?? TimeProvider.System,
+                        provider.GetRequiredService<ILoggerFactory>(),
+                        disk: disk
+                    ))
+                );
             }
 
             add?.Invoke(services);

@@ -11,19 +11,22 @@ namespace DistCache.Hosting;
 /// </summary>
 internal static class NodeFactory
 {
-    /// <summary>The service provider whose node this thread is creating.</summary>
+    /// <summary>Stands for the container whose node this thread is creating. Autofac passes a new provider to each factory.</summary>
     [ThreadStatic]
-    private static IServiceProvider? _current;
-
-    /// <summary>Tests of the node itself register this function to give the node their clock or their disk.</summary>
-    public delegate Node Substitute(IServiceProvider services);
+    private static IServiceScopeFactory? _current;
 
     /// <exception cref="InvalidOperationException">The node needs a service that needs the node.</exception>
-    public static NodeShare Create(IServiceProvider services)
+    public static NodeShare Create(IServiceProvider services) => CreateShare(services, createNode: null);
+
+    /// <summary>Tests register this factory instead of <see cref="Create"/>, to give the node their clock or their disk.</summary>
+    public static Func<IServiceProvider, NodeShare> With(Func<IServiceProvider, Node> createNode) =>
+        services => CreateShare(services, createNode);
+
+    private static NodeShare CreateShare(IServiceProvider services, Func<IServiceProvider, Node>? createNode)
     {
         // A service may create another provider with its own node, which is not a circular dependency.
-        var outer = _current;
-        if (outer == services)
+        var (outer, container) = (_current, services.GetRequiredService<IServiceScopeFactory>());
+        if (outer == container)
         {
             throw new InvalidOperationException(
                 "A circular dependency was detected for the service of type "
@@ -33,14 +36,14 @@ internal static class NodeFactory
             );
         }
 
-        _current = services;
+        _current = container;
         try
         {
             var options = services.GetRequiredService<IOptions<DistCacheOptions>>();
             var application = services.GetService<IHostEnvironment>()?.ApplicationName;
             var settings = new NodeSettings(options.Value, services.GetRequiredService<TimeProvider>(), application);
             return new NodeShare(services, settings, () =>
-                services.GetService<Substitute>()?.Invoke(services)
+                createNode?.Invoke(services)
                 ?? new Node(options, settings.Time, TimeProvider.System, services.GetService<ILoggerFactory>(), application)
             );
         }

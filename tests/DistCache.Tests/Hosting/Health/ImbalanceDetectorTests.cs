@@ -114,11 +114,7 @@ internal sealed class ImbalanceDetectorTests : IDisposable
     {
         var services = new ServiceCollection().AddLogging();
         services
-            .AddSingleton<NodeFactory.Substitute>(provider => new Node(
-                provider.GetRequiredService<IOptions<DistCacheOptions>>(),
-                _time,
-                _time
-            ))
+            .AddSingleton(NodeFactory.With(provider => new Node(provider.GetRequiredService<IOptions<DistCacheOptions>>(), _time, _time)))
             .AddDistCache();
         services.AddHealthChecks().AddDistCache();
         await using var provider = services.BuildServiceProvider();

@@ -20,11 +20,7 @@ internal sealed class NodeStatusTests
     {
         var time = new ManualTime();
         await using var services = new ServiceCollection()
-            .AddSingleton<NodeFactory.Substitute>(provider => new Node(
-                provider.GetRequiredService<IOptions<DistCacheOptions>>(),
-                time,
-                time
-            ))
+            .AddSingleton(NodeFactory.With(provider => new Node(provider.GetRequiredService<IOptions<DistCacheOptions>>(), time, time)))
             .AddDistCache()
             .Services.BuildServiceProvider();
         var node = services.GetRequiredService<Node>();

@@ -21,11 +21,7 @@ public sealed class NodeServiceTests
         var time = new ManualTime();
         var allowed = allowedSeconds < 0 ? Timeout.InfiniteTimeSpan : TimeSpan.FromSeconds(allowedSeconds);
         await using var services = new ServiceCollection()
-            .AddSingleton<NodeFactory.Substitute>(provider => new Node(
-                provider.GetRequiredService<IOptions<DistCacheOptions>>(),
-                time,
-                time
-            ))
+            .AddSingleton(NodeFactory.With(provider => new Node(provider.GetRequiredService<IOptions<DistCacheOptions>>(), time, time)))
             .Configure<HostOptions>(host => host.ShutdownTimeout = allowed)
             .AddDistCache(options => options.Cluster.Listen = "127.0.0.1:0")
             .Services.BuildServiceProvider();
