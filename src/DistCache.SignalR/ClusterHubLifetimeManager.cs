@@ -14,7 +14,7 @@ namespace DistCache.SignalR;
 /// instances.
 /// </summary>
 /// <typeparam name="THub">The hub. Its full name selects the channel.</typeparam>
-internal sealed class ClusterHubLifetimeManager<THub> : HubLifetimeManager<THub>
+internal sealed class ClusterHubLifetimeManager<THub> : HubLifetimeManager<THub>, IDisposable
     where THub : Hub
 {
     /// <summary>So many senders can send to one slow client without overflowing its queue.</summary>
@@ -51,6 +51,12 @@ internal sealed class ClusterHubLifetimeManager<THub> : HubLifetimeManager<THub>
         _state = HubState.Of(cluster, typeof(THub), _maximumQueuedBytes / WindowsPerQueue, _logger);
         (_connections, _results, _others) = (_state.Connections, _state.Results, _state.Others);
     }
+
+    /// <summary>
+    /// Programs may expect a disposable backplane, as the backplane for Redis is. This does nothing, because all providers that share the
+    /// node share the hub's state too.
+    /// </summary>
+    public void Dispose() { }
 
     public override Task OnConnectedAsync(HubConnectionContext connection)
     {

@@ -20,7 +20,7 @@ internal sealed class InstrumentedCache(
     IgnoredWrites? ignored = null,
     string? prefix = null,
     CacheUse use = CacheUse.DistributedCache
-) : IBufferDistributedCache
+) : IBufferDistributedCache, IDisposable
 {
     private readonly OperationObserver _observer = new(use, inner.HotKeys);
     private int _heldLocks;
@@ -191,7 +191,13 @@ internal sealed class InstrumentedCache(
     public Task RemoveAsync(string key, CancellationToken token = default) =>
         IsDirect ? inner.RemoveAsync(FullKey(key), _observer.Unobserved, token) : ObserveRemoveAsync(FullKey(key), token);
 
-    /// <summary>Ends all caches of the node. This is not <c>Dispose</c>, which each provider that shares the node would call.</summary>
+    /// <summary>
+    /// Programs may expect a disposable cache, as the cache for Redis is. This does nothing, because each provider that shares the node
+    /// calls it.
+    /// </summary>
+    public void Dispose() { }
+
+    /// <summary>Ends all caches of the node.</summary>
     public void Close()
     {
         // Calls must reach the inner cache, which throws ObjectDisposedException.

@@ -9,7 +9,8 @@ namespace DistCache.Hosting;
 
 /// <summary>
 /// One service provider's share in a node. A provider disposes each disposable service that it has resolved. So this is the only
-/// disposable service that leads to the node: <see cref="Node"/>, <see cref="NodeLife"/> and the caches must not be disposable.
+/// service whose disposal reaches the node: <see cref="Node"/> and <see cref="NodeLife"/> must not be disposable, and the caches must
+/// ignore their disposal.
 /// </summary>
 internal sealed class NodeShare : INodeShare, IAsyncDisposable, IDisposable
 {
