@@ -97,10 +97,10 @@ public static class DistCacheServiceCollectionExtensions
         }
 
         services.AddSingleton(new CachePrefix(serviceKey, keyPrefix));
-        services.AddKeyedSingleton<IDistributedCache>(serviceKey, (provider, _) =>
+        services.AddKeyedCache<IDistributedCache>(serviceKey, provider =>
             provider.GetRequiredService<NodeLife>().Use().Distributed.WithPrefix(keyPrefix)
         );
-        services.AddKeyedSingleton<IDistCache>(serviceKey, (provider, _) => ItemsRegistration.Create(provider, keyPrefix));
+        services.AddKeyedCache<IDistCache>(serviceKey, provider => ItemsRegistration.Create(provider, keyPrefix));
         return new DistCacheBuilder(services.EnsureNode());
     }
 
@@ -145,7 +145,7 @@ public static class DistCacheServiceCollectionExtensions
         services
             .AddNodeWithObjects(configure: null)
             .AddSingleton(HybridRegistration.CreateCheck(serviceKey))
-            .AddKeyedSingleton<HybridCache>(serviceKey, (provider, _) => HybridRegistration.Create(provider, serviceKey));
+            .AddKeyedCache<HybridCache>(serviceKey, provider => HybridRegistration.Create(provider, serviceKey));
         return services;
     }
 
@@ -266,6 +266,17 @@ public static class DistCacheServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrEmpty(scheme);
         return TicketStoreRegistration.Add(services.EnsureNode(), scheme, userIdOf);
+    }
+
+    // Lamar answers a request without a key with the last registration, even if that has a key. So a cache without a key stays last.
+    private static void AddKeyedCache<T>(this IServiceCollection services, string serviceKey, Func<IServiceProvider, T> create)
+        where T : class
+    {
+        var last = services.LastOrDefault(static service => service.ServiceType == typeof(T));
+        services.Insert(
+            last is { IsKeyedService: false } ? services.IndexOf(last) : services.Count,
+            ServiceDescriptor.KeyedSingleton(serviceKey, (provider, _) => create(provider))
+        );
     }
 
     // Sets a part of the memory budget aside for objects in the heap.

@@ -39,9 +39,20 @@ internal static class HybridRegistration
     public static SerializerTable SerializersOf(IServiceProvider provider) => provider.GetRequiredService<SerializerTable>();
 
     public static SerializerTable CreateSerializers(IServiceProvider provider) =>
-        new(
-            provider.GetService,
-            type => provider.GetKeyedService<JsonSerializerOptions>(type),
-            provider.GetServices<IHybridCacheSerializerFactory>()
-        );
+        new(provider.GetService, type => FindJsonOptions(provider, type), provider.GetServices<IHybridCacheSerializerFactory>());
+
+    /// <summary>A container without keyed services has no such options.</summary>
+    private static JsonSerializerOptions? FindJsonOptions(IServiceProvider provider, Type key)
+    {
+        try
+        {
+            return (JsonSerializerOptions?)(provider as IKeyedServiceProvider)?.GetKeyedService(typeof(JsonSerializerOptions), key);
+        }
+        catch (InvalidOperationException exception) when (exception is { Source: "Lamar" } and not ObjectDisposedException)
+        {
+            // Lamar tries to invent a public class that is not registered, and fails at the copy constructor of this one.
+            // An exception of the application's own factory has another source.
+            return null;
+        }
+    }
 }

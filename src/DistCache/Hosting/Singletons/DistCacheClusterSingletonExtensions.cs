@@ -2,7 +2,6 @@ using System.Diagnostics.CodeAnalysis;
 using DistCache;
 using DistCache.Hosting;
 using DistCache.Locks;
-using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 
 namespace Microsoft.Extensions.DependencyInjection;
@@ -46,11 +45,11 @@ public static class DistCacheClusterSingletonExtensions
             services.AddHostedService(static provider => provider.GetRequiredService<SingletonHost>());
             services.AddScoped<SingletonScope>();
             services.AddScoped(static provider => provider.GetRequiredService<SingletonScope>().Term);
+            InnerService.Register(services);
         }
 
-        // The registration lets the host validate the constructor when it is built, and lets the scope dispose the service.
-        services.TryAddKeyedScoped<TService>(SingletonScope.ServiceKey);
-        return services.AddSingleton(new SingletonRegistration(name, typeof(TService), lease, services));
+        // The container does not get the service, so that no other registration of the same type is used or replaced.
+        return services.AddSingleton(new SingletonRegistration(name, ServiceDescriptor.Scoped<TService, TService>(), lease, services));
     }
 
     private static void CheckName(IServiceCollection services, string name)

@@ -5,8 +5,10 @@ using Microsoft.Extensions.Hosting;
 namespace DistCache.Hosting;
 
 /// <summary>One call of <c>AddClusterSingleton</c>.</summary>
-internal sealed record SingletonRegistration(string Name, Type Type, TimeSpan? Lease, IServiceCollection Services)
+internal sealed record SingletonRegistration(string Name, ServiceDescriptor Service, TimeSpan? Lease, IServiceCollection Services)
 {
+    public Type Type => Service.ServiceType;
+
     public string LockName => KeySpaces.SingletonLock.Text + Name;
 
     /// <summary>Call it when all services are registered.</summary>

@@ -181,7 +181,7 @@ internal sealed class SingletonRunner
             {
                 end.ThrowIfCancellationRequested();
                 scope.ServiceProvider.GetRequiredService<SingletonScope>().Begin(term);
-                var service = (IHostedService)scope.ServiceProvider.GetRequiredKeyedService(Registration.Type, SingletonScope.ServiceKey);
+                var service = (IHostedService)InnerService.Create(scope.ServiceProvider, Registration.Service);
                 await HostedServiceRun.RunAsync(service, end, impatience).ConfigureAwait(false);
             }
 

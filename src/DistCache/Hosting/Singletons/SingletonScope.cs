@@ -3,11 +3,6 @@ namespace DistCache.Hosting;
 /// <summary>Carries the term into the scope in which a cluster singleton runs.</summary>
 internal sealed class SingletonScope
 {
-    /// <summary>
-    /// The key under which the services are registered, so that no other registration of the same type is used or replaced.
-    /// </summary>
-    public static readonly object ServiceKey = new();
-
     private ClusterSingletonTerm? _term;
 
     public ClusterSingletonTerm Term =>

@@ -10,13 +10,11 @@ using Microsoft.Extensions.Options;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Puts the derived keys in front of Data Protection's own services. Those stay registered under a private key, for a stored key ring and
+/// Puts the derived keys in front of Data Protection's own services. Those are still created for a stored key ring and
 /// for development without a secret.
 /// </summary>
 internal static class DataProtectionRegistration
 {
-    public static readonly object Original = new();
-
     public static IServiceCollection Add(IServiceCollection services)
     {
         if (services.Any(static service => service.ServiceType == typeof(KeySetup)))
@@ -35,8 +33,9 @@ internal static class DataProtectionRegistration
             provider.GetRequiredService<IOptions<KeyManagementOptions>>(),
             hasOwnProvider
         ));
-        Wrap(services, static setup => setup.CreateKeyManager());
-        Wrap(services, static setup => setup.CreateProvider());
+        InnerService.Register(services);
+        Wrap(services, static (setup, original) => setup.CreateKeyManager(original));
+        Wrap(services, static (setup, original) => setup.CreateProvider(original));
         services.AddSingleton<IPostConfigureOptions<AntiforgeryOptions>, AntiforgeryCookieName>();
         return services.AddHostedService<Checks>();
     }
@@ -45,20 +44,12 @@ internal static class DataProtectionRegistration
         (service.ImplementationFactory?.Target?.GetType() ?? service.ImplementationType)?.Assembly
         == typeof(DataProtectionOptions).Assembly;
 
-    private static void Wrap<T>(IServiceCollection services, Func<KeySetup, T> create)
+    private static void Wrap<T>(IServiceCollection services, Func<KeySetup, ServiceDescriptor, T> create)
         where T : class
     {
         var original = services.Last(static service => service.ServiceType == typeof(T) && !service.IsKeyedService);
         services.Remove(original);
-        services.Add(
-            original switch
-            {
-                { ImplementationInstance: { } instance } => new ServiceDescriptor(typeof(T), Original, instance),
-                { ImplementationFactory: { } factory } => new(typeof(T), Original, (provider, _) => factory(provider), original.Lifetime),
-                _ => new ServiceDescriptor(typeof(T), Original, original.ImplementationType!, original.Lifetime),
-            }
-        );
-        services.AddSingleton(provider => create(provider.GetRequiredService<KeySetup>()));
+        services.AddSingleton(provider => create(provider.GetRequiredService<KeySetup>(), original));
     }
 
     /// <summary>Reports, when the host starts, what would keep the instances from reading each other's cookies.</summary>

@@ -72,22 +72,24 @@ internal sealed class KeySetup : IDisposable
     /// <summary>The application, or its decorator, has resolved the provider of this class.</summary>
     public bool HasProvider { get; private set; }
 
-    public IKeyManager CreateKeyManager() =>
+    public IKeyManager CreateKeyManager(ServiceDescriptor original) =>
         Ring is null || _storedRing == StoredKeyRing.Use
-            ? Original<IKeyManager>()
-            : new DerivedKeyManager(Ring, _storedRing == StoredKeyRing.Accept ? Original<IKeyManager>() : null, TimeProvider.System);
+            ? (IKeyManager)InnerService.CreateUnowned(_services, original)
+            : new DerivedKeyManager(Ring, _storedRing == StoredKeyRing.Accept ? Create<IKeyManager>(original) : null, TimeProvider.System);
 
-    public IDataProtectionProvider CreateProvider()
+    public IDataProtectionProvider CreateProvider(ServiceDescriptor original)
     {
         HasProvider = true;
         if (_derived?.GetRequiredService<IDataProtectionProvider>() is not { } derived)
         {
-            return Original<IDataProtectionProvider>();
+            return original.ImplementationInstance is IDataProtectionProvider instance and (IDisposable or IAsyncDisposable)
+                ? new BorrowedProvider(instance)
+                : (IDataProtectionProvider)InnerService.CreateUnowned(_services, original);
         }
 
         return _storedRing == StoredKeyRing.None
             ? derived
-            : new TwoRingProtector.Provider(derived, Original<IDataProtectionProvider>(), Ring!, _storedRing == StoredKeyRing.Use);
+            : new TwoRingProtector.Provider(derived, Create<IDataProtectionProvider>(original), Ring!, _storedRing == StoredKeyRing.Use);
     }
 
     public void ReportUnused(string setting, string reason) =>
@@ -164,6 +166,11 @@ internal sealed class KeySetup : IDisposable
         }
     }
 
-    private T Original<T>()
-        where T : class => _services.GetRequiredKeyedService<T>(DataProtectionRegistration.Original);
+    private T Create<T>(ServiceDescriptor original) => (T)InnerService.Create(_services, original);
+
+    /// <summary>Keeps the container from disposing an instance that the application owns.</summary>
+    private sealed class BorrowedProvider(IDataProtectionProvider instance) : IDataProtectionProvider
+    {
+        public IDataProtector CreateProtector(string purpose) => instance.CreateProtector(purpose);
+    }
 }

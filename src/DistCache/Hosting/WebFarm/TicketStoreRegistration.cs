@@ -50,11 +50,17 @@ internal static class TicketStoreRegistration
         var present = services
             .AddAuthenticationCore()
             .Last(static service => service.ServiceType == typeof(IAuthenticationService) && !service.IsKeyedService);
-        if (present.ImplementationFactory?.Target is not WatchFactory)
+        var earlier = (WatchedService?)
+            services.LastOrDefault(static service => service.ServiceType == typeof(WatchedService))?.ImplementationInstance;
+        if (earlier is not null && earlier.Watch == present.ImplementationType)
         {
-            var watched = new ServiceDescriptor(typeof(IAuthenticationService), new WatchFactory(present).Create, present.Lifetime);
-            services[services.IndexOf(present)] = watched;
+            return;
         }
+
+        var watch = earlier is null ? typeof(Watch<object>) : typeof(Watch<>).MakeGenericType(earlier.Watch);
+        services[services.IndexOf(present)] = new ServiceDescriptor(typeof(IAuthenticationService), watch, present.Lifetime);
+        services.AddSingleton(new WatchedService(watch, present));
+        InnerService.Register(services);
     }
 
     private static void Attach(
@@ -96,20 +102,21 @@ internal static class TicketStoreRegistration
 
     private sealed record StoredScheme(string Name);
 
-    /// <summary>Creates the authentication service that was registered, inside an <see cref="AuthenticationWatch"/>.</summary>
-    private sealed class WatchFactory(ServiceDescriptor inner)
-    {
-        private readonly ObjectFactory? _construct = inner.ImplementationType is { } type
-            ? ActivatorUtilities.CreateFactory(type, [])
-            : null;
+    private sealed record WatchedService(Type Watch, ServiceDescriptor Inner);
 
-        public AuthenticationWatch Create(IServiceProvider provider) =>
-            new(
-                (IAuthenticationService)(
-                    _construct?.Invoke(provider, []) ?? inner.ImplementationInstance ?? inner.ImplementationFactory!(provider)
-                ),
-                provider.GetRequiredService<IAuthenticationSchemeProvider>()
-            );
+    /// <summary>Is registered by type like the framework's service, because Finbuckle.MultiTenant 9.2 cannot decorate a factory.</summary>
+    /// <typeparam name="TEarlier">
+    /// Tells the watches apart. A service that is added between two ticket stores gets another watch, and may contain the earlier one.
+    /// </typeparam>
+    private sealed class Watch<TEarlier>(IServiceProvider provider)
+        : AuthenticationWatch(CreateInner(provider), provider.GetRequiredService<IAuthenticationSchemeProvider>())
+        where TEarlier : class
+    {
+        private static IAuthenticationService CreateInner(IServiceProvider provider)
+        {
+            var watched = provider.GetServices<WatchedService>().First(static one => one.Watch == typeof(Watch<TEarlier>));
+            return (IAuthenticationService)InnerService.Create(provider, watched.Inner);
+        }
     }
 
     /// <summary>Stops the start if a scheme is misspelt, because its sign-ins could then not be ended.</summary>

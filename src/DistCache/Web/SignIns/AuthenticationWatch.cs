@@ -8,7 +8,7 @@ namespace DistCache.Web;
 /// Decorates the application's authentication service, only to note <see cref="RequestNotes.AuthenticatingScheme"/>. Wrapping the cookie's
 /// events would miss an <c>EventsType</c>, and the events that an application sets later.
 /// </summary>
-internal sealed class AuthenticationWatch(IAuthenticationService inner, IAuthenticationSchemeProvider schemes) : IAuthenticationService
+internal abstract class AuthenticationWatch(IAuthenticationService inner, IAuthenticationSchemeProvider schemes) : IAuthenticationService
 {
     public async Task<AuthenticateResult> AuthenticateAsync(HttpContext context, string? scheme)
     {
