@@ -1,3 +1,5 @@
+using System.Xml.Linq;
+
 namespace DistCache.ClusterTests;
 
 /// <summary>New web projects that use the library in both ways in which others can: as a package and as a project in a clone.</summary>
@@ -5,70 +7,18 @@ namespace DistCache.ClusterTests;
 [Parallelizable]
 internal sealed class PackageTests
 {
-    /// <summary>Uses all integrations, and prints whether each one works.</summary>
-    private const string IntegrationsProgram = """
-        using System.Net.WebSockets;
-        using System.Text;
-        using DistCache;
-        using Medallion.Threading;
-        using Microsoft.AspNetCore.SignalR;
-        using ZiggyCreatures.Caching.Fusion;
-
-        await using var host = await StartAsync(seed: null);
-        var provider = host.Services;
-
-        var locks = provider.GetRequiredService<IDistributedLockProvider>();
-        await using var handle = await locks.AcquireLockAsync("job");
-        Console.WriteLine($"token: {handle.GetFencingToken() > 0}, held: {await locks.TryAcquireLockAsync("job") is null}");
-
-        var cache = provider.GetRequiredService<IFusionCache>();
-        var isLocked = await cache.GetOrSetAsync("key", async token => await locks.TryAcquireLockAsync("key:lock", default, token) is null);
-        Console.WriteLine($"backplane: {cache.HasBackplane}, locked: {isLocked}");
-
-        var cluster = provider.GetRequiredService<DistCacheCluster>();
-        await using var second = await StartAsync(seed: $"{cluster.View.Members.Single().Address}");
-        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(50));
-        while (cluster.View.Members.Length < 2)
+    /// <summary>Completes the application in tests/release, which refers to no container by itself.</summary>
+    private const string ContainerChoice = """
+        public partial class Program
         {
-            await Task.Delay(10, patience.Token);
-        }
-
-        // A client of the second instance. The hub has added it to its connections when it has answered the invocation.
-        using var client = new ClientWebSocket();
-        await client.ConnectAsync(new Uri($"{second.Urls.Single().Replace("http", "ws")}/news"), patience.Token);
-        var greeting = "{'protocol':'json','version':1}\u001e{'type':1,'invocationId':'1','target':'Hello','arguments':[]}\u001e";
-        await client.SendAsync(Encoding.UTF8.GetBytes(greeting.Replace('\'', '"')), WebSocketMessageType.Text, true, patience.Token);
-        await ReceiveAsync("invocationId");
-        await provider.GetRequiredService<IHubContext<NewsHub>>().Clients.All.SendAsync("News", "from the first instance");
-        Console.WriteLine($"pushed: {(await ReceiveAsync("News")).Contains("from the first instance")}");
-
-        async Task<string> ReceiveAsync(string awaited)
-        {
-            var (buffer, text) = (new byte[1024], "");
-            while (!text.Contains(awaited) || !text.EndsWith('\u001e'))
-            {
-                text += Encoding.UTF8.GetString(buffer, 0, (await client.ReceiveAsync(buffer, patience.Token)).Count);
-            }
-
-            return text;
-        }
-
-        async Task<WebApplication> StartAsync(string? seed)
-        {
-            var builder = WebApplication.CreateBuilder(seed is null ? args : [.. args, $"--DistCache:Cluster:Seeds:0={seed}"]);
-            builder.Logging.ClearProviders();
-            builder.Services.AddDistCache(builder.Configuration.GetSection("DistCache")).AddDistCacheDistributedLock();
-            builder.Services.AddFusionCache().WithDistCacheBackplane().WithDistCacheDistributedLocker();
-            builder.Services.AddSignalR().AddDistCache();
-            var app = builder.Build();
-            app.MapHub<NewsHub>("/news");
-            await app.StartAsync();
-            return app;
-        }
-
-        internal sealed class NewsHub : Hub
-        {
-            public void Hello() { }
+            static partial void UseContainer(IHostBuilder host, string? name) =>
+                _ = name switch
+                {
+                    "Autofac" => host.UseServiceProviderFactory(new Autofac.Extensions.DependencyInjection.AutofacServiceProviderFactory()),
+                    "Lamar" => Lamar.Microsoft.DependencyInjection.HostBuilderExtensions.UseLamar(host),
+                    "Windsor" => host.UseServiceProviderFactory(new Castle.Windsor.MsDependencyInjection.WindsorServiceProviderFactory()),
+                    _ => host.UseDefaultServiceProvider(options => options.ValidateOnBuild = options.ValidateScopes = true),
+                };
         }
         """;
 
@@ -92,12 +42,18 @@ internal sealed class PackageTests
 
     private readonly ClonedLibrary _library = new();
     private readonly List<SampleInstance> _instances = [];
+    private ReadmeSample? _application;
+    private Task<string>? _applicationBuild;
 
     [OneTimeSetUp]
     public Task CloneAsync() => _library.CreateAsync();
 
     [OneTimeTearDown]
-    public void DeleteFolders() => _library.Dispose();
+    public void DeleteFolders()
+    {
+        _application?.Dispose();
+        _library.Dispose();
+    }
 
     [TearDown]
     public async Task EndProcessesAsync()
@@ -175,18 +131,12 @@ internal sealed class PackageTests
     }
 
     [Test]
-    public async Task Program_ThatUsesOnlyTheIntegrationPackages_Runs()
+    public async Task Application_WithEveryFeature_RunsInTheContainer([Values("Microsoft", "Autofac", "Lamar", "Windsor")] string container)
     {
-        await _library.PackAsync("DistCache.DistributedLock");
-        await _library.PackAsync("DistCache.FusionCache");
-        await _library.PackAsync("DistCache.SignalR");
-        using var sample = _library.ReferToPackages("DistCache.DistributedLock", "DistCache.FusionCache", "DistCache.SignalR");
-        await sample.BuildAsync(IntegrationsProgram);
-        string[] words = [sample.Assembly, "--urls=http://127.0.0.1:0", "--DistCache:Cluster:Listen=127.0.0.1:0", ClusterTest.PatientCalls];
-        Assert.That(
-            (await ChildProcess.RunAsync(Programs.DotNet, words)).EnsureSuccess().Output,
-            Is.EqualTo("token: True, held: True\nbackplane: True, locked: True\npushed: True\n")
-        );
+        var assembly = await (_applicationBuild ??= BuildApplicationAsync());
+        string[] words = [assembly, $"--container={container}", ClusterTest.PatientCalls];
+        var result = await ChildProcess.RunAsync(Programs.DotNet, words, timeout: TimeSpan.FromMinutes(4));
+        Assert.That(result.EnsureSuccess().Output, Does.Match($"All features work in .*{container}"));
     }
 
     [TestCase("src/DistCache/DistCache.csproj", ExpectedResult = false)]
@@ -211,6 +161,25 @@ internal sealed class PackageTests
             await SampleInstance.ReadAsync(browser.PutAsync($"{writer.Url}/news/{news}", content: null));
             await Task.WhenAll(_instances.Select(reader => WaitForAsync(browser, reader, news)));
         }
+    }
+
+    /// <summary>The application gets the core only as a dependency of the other packages.</summary>
+    private async Task<string> BuildApplicationAsync()
+    {
+        string[] own = ["DistCache.DistributedLock", "DistCache.FusionCache", "DistCache.Redis", "DistCache.SignalR", "DistCache.Testing"];
+        foreach (var name in own)
+        {
+            await _library.PackAsync(name);
+        }
+
+        var containers = XDocument
+            .Load(RepositoryRoot.Combine("Directory.Packages.props"))
+            .Descendants("PackageVersion")
+            .Select(static package => (Name: package.Attribute("Include")!.Value, package.Attribute("Version")!.Value))
+            .Where(static package => package.Name.Split('.')[0] is "Autofac" or "Castle" or "Lamar");
+        _application = _library.ReferToPackages([.. own.Select(name => (name, _library.Version)), .. containers]);
+        await _application.BuildAsync(await File.ReadAllTextAsync(RepositoryRoot.Combine("tests/release/Program.cs")) + ContainerChoice);
+        return _application.Assembly;
     }
 
     /// <summary>The instances have just joined. Only a stable cluster promises that a read sees the last write at once.</summary>
