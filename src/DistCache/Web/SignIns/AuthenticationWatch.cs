@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Http;
 namespace DistCache.Web;
 
 /// <summary>
-/// Decorates the application's authentication service, only to note <see cref="RequestNotes.AuthenticatingScheme"/>. Wrapping the cookie's
+/// Decorates the application's authentication service, only to note when a validator runs, and its verdict. Wrapping the cookie's
 /// events would miss an <c>EventsType</c>, and the events that an application sets later.
 /// </summary>
 internal abstract class AuthenticationWatch(IAuthenticationService inner, IAuthenticationSchemeProvider schemes) : IAuthenticationService
@@ -14,10 +14,17 @@ internal abstract class AuthenticationWatch(IAuthenticationService inner, IAuthe
     {
         var notes = RequestNotes.Of(context);
         var outer = notes.AuthenticatingScheme;
-        notes.AuthenticatingScheme = scheme ?? (await schemes.GetDefaultAuthenticateSchemeAsync().ConfigureAwait(false))?.Name;
+        var name = scheme ?? (await schemes.GetDefaultAuthenticateSchemeAsync().ConfigureAwait(false))?.Name;
+        notes.AuthenticatingScheme = name;
         try
         {
-            return await inner.AuthenticateAsync(context, scheme).ConfigureAwait(false);
+            var result = await inner.AuthenticateAsync(context, scheme).ConfigureAwait(false);
+            if (name is not null)
+            {
+                notes.SetVerdict(name, result.Succeeded);
+            }
+
+            return result;
         }
         finally
         {

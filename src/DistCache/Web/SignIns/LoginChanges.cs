@@ -70,10 +70,18 @@ internal sealed class LoginChanges(
     /// <summary>Stores a ticket, and notes the outcome in the visit.</summary>
     /// <param name="visit">A visit that has a ticket.</param>
     /// <param name="ticket">What the cookie handler has passed.</param>
-    /// <param name="hasEndedAll">The request itself has ended all sign-ins of its user.</param>
-    public async Task StoreAsync(Visit visit, AuthenticationTicket ticket, bool hasEndedAll)
+    /// <param name="notes">What else the request has done.</param>
+    public async Task StoreAsync(Visit visit, AuthenticationTicket ticket, RequestNotes notes)
     {
-        var request = new Request(new TicketChanges(visit.Seen!.ToTicket(), ticket), visit.Seen.UserId, UserIdToStore(ticket), hasEndedAll);
+        var seen = visit.Seen!;
+        var request = new Request(
+            new TicketChanges(seen.ToTicket(), ticket),
+            seen.Key,
+            seen.UserId,
+            UserIdToStore(ticket),
+            notes.HasEndedAllOf(seen.UserId),
+            notes.HasAccepted(scheme)
+        );
         try
         {
             await StoreAsync(visit, request).ConfigureAwait(false);
@@ -92,7 +100,9 @@ internal sealed class LoginChanges(
     private async Task StoreAsync(Visit visit, Request request)
     {
         var (key, wanted) = (visit.Ticket!.Key, request.Changes.Wanted);
-        if (!request.Changes.IsRenewal && !request.IsSameUser)
+
+        // A visitor whose ticket was rejected is anonymous, so whoever signs in does not continue that ticket.
+        if (!request.Changes.IsRenewal && (!request.IsSameUser || request.IsAccepted == false))
         {
             await logins.EndAsync(key).ConfigureAwait(false);
             Note(visit, request, Step.Begin, await writer.BeginAsync(request.UserId, wanted).ConfigureAwait(false));
@@ -147,9 +157,23 @@ internal sealed class LoginChanges(
         }
 
         var current = latest.ToTicket();
+        if (latest.Key != request.SeenKey && latest.UserId == request.SeenUserId && !PersonMarks.AreEqual(changes.Seen, current))
+        {
+            // The latest ticket may be another person's. Only a sign-in as that very person shares it.
+            var isThatPerson = PersonMarks.AreEqual(changes.Wanted, current) && credentials.AreSame(current.Principal, wanted);
+            if (!request.MayBeOtherPerson || (isThatPerson && !latest.IsEnded))
+            {
+                return request.MayBeOtherPerson ? Step.Join : Step.Yield;
+            }
+        }
+
         if (HasOtherCredentials(request, latest))
         {
-            var hasProvedThem = hasNewCredentials && latest.UserId == request.UserId && credentials.AreSame(current.Principal, wanted);
+            var hasProvedThem =
+                hasNewCredentials
+                && latest.UserId == request.UserId
+                && credentials.AreSame(current.Principal, wanted)
+                && PersonMarks.AreEqual(changes.Wanted, current);
             return hasProvedThem && !latest.IsEnded ? Step.Join
                 : hasNewCredentials && !changes.IsRenewal ? Step.Replace
                 : Step.Yield;
@@ -160,8 +184,8 @@ internal sealed class LoginChanges(
             return Step.Replace;
         }
 
-        // Parallel sign-ins share the successor that the first of them has added.
-        return !changes.IsRenewal && latest.Key == cookieKey ? Step.Supersede
+        // Parallel sign-ins of one person share the successor that the first of them has added.
+        return request.MayBeOtherPerson || (!changes.IsRenewal && latest.Key == cookieKey) ? Step.Supersede
             : changes.IsMereExtension && !changes.IsBasedOn(current) ? Step.Keep
             : Step.Renew;
     }
@@ -179,13 +203,13 @@ internal sealed class LoginChanges(
         }
 
         var isSameUser = request.UserId == request.SeenUserId;
-        var isMerged = isSameUser && (step == Step.Join || !HasOtherCredentials(request, latest!));
+        var isMerged = isSameUser && (step == Step.Join || !(request.MayBeOtherPerson || HasOtherCredentials(request, latest!)));
         var ticket = isMerged ? request.Changes.ApplyTo(latest!.ToTicket()) : wanted;
         return step switch
         {
             Step.Join when !isSameUser => latest,
             Step.Renew or Step.Join => await writer.TryRenewAsync(latest!, ticket).ConfigureAwait(false),
-            Step.Supersede => await writer.TrySupersedeAsync(latest!, ticket).ConfigureAwait(false),
+            Step.Supersede => await writer.TrySupersedeAsync(latest!, ticket, isOffered: isMerged).ConfigureAwait(false),
             Step.Replace => await writer.TryReplaceAsync(latest!, request.UserId, ticket).ConfigureAwait(false),
             _ => latest,
         };
@@ -210,9 +234,20 @@ internal sealed class LoginChanges(
         return userId;
     }
 
-    private sealed record Request(TicketChanges Changes, string SeenUserId, string UserId, bool HasEndedAll)
+    private sealed record Request(
+        TicketChanges Changes,
+        string SeenKey,
+        string SeenUserId,
+        string UserId,
+        bool HasEndedAll,
+        bool? IsAccepted
+    )
     {
         /// <summary>Users without an id cannot be told apart, so they count as different.</summary>
         public bool IsSameUser => UserId.Length > 0 && UserId == SeenUserId;
+
+        /// <summary>Equal ids do not prove the same person. An application that has not looked at a ticket is not updating it.</summary>
+        public bool MayBeOtherPerson { get; } =
+            !Changes.IsRenewal && (!PersonMarks.AreEqual(Changes.Seen, Changes.Wanted) || (IsAccepted is null && Changes.ChangesClaims));
     }
 }

@@ -41,20 +41,24 @@ internal sealed class LoginWriter(
     }
 
     /// <summary>Stores a ticket of the same user under a new key. The latest ticket stays valid for its grace.</summary>
-    public Task<StoredTicket?> TrySupersedeAsync(StoredTicket latest, AuthenticationTicket ticket)
+    /// <param name="latest">The login's latest ticket.</param>
+    /// <param name="ticket">Its successor.</param>
+    /// <param name="isOffered">The old cookie is answered with the new cookie, until that has been used.</param>
+    public Task<StoredTicket?> TrySupersedeAsync(StoredTicket latest, AuthenticationTicket ticket, bool isOffered)
     {
         // The cookie handler of release 0.4 removes a ticket that it finds expired, which would end the successor too.
         var now = time.GetUtcNow();
         var untilExpiry = latest.ToTicket().Properties.ExpiresUtc - now - TicketEntries.ShortestLifetime;
         var graceEnd = now + (untilExpiry < Logins.Grace ? untilExpiry.Value : Logins.Grace);
-        return TryAppendAsync(graceEnd > now ? latest with { GraceEnd = graceEnd } : latest.Ended(), latest, latest.UserId, ticket);
+        var retired = graceEnd > now ? latest with { GraceEnd = graceEnd } : latest.Ended();
+        return TryAppendAsync(retired, latest, latest.UserId, ticket, isOffered && !retired.IsEnded);
     }
 
     /// <summary>Stores a ticket under a new key, and ends the latest ticket at once.</summary>
     public async Task<StoredTicket?> TryReplaceAsync(StoredTicket latest, string userId, AuthenticationTicket ticket)
     {
         await logins.EndBranchesAsync(latest).ConfigureAwait(false);
-        return await TryAppendAsync(latest.Ended(), latest, userId, ticket).ConfigureAwait(false);
+        return await TryAppendAsync(latest.Ended(), latest, userId, ticket, isOffered: false).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -65,7 +69,13 @@ internal sealed class LoginWriter(
     /// <item><see cref="LatestKeys"/> names it too. Only then may the old ticket go.</item>
     /// </list>
     /// </summary>
-    private async Task<StoredTicket?> TryAppendAsync(StoredTicket retired, StoredTicket latest, string userId, AuthenticationTicket ticket)
+    private async Task<StoredTicket?> TryAppendAsync(
+        StoredTicket retired,
+        StoredTicket latest,
+        string userId,
+        AuthenticationTicket ticket,
+        bool isOffered
+    )
     {
         var (lifetime, oldLifetime) = (entries.LifetimeOf(ticket), entries.LifetimeOf(latest.ToTicket()));
         var isSameUser = userId == latest.UserId;
@@ -78,7 +88,7 @@ internal sealed class LoginWriter(
         var content = TicketItems.Serialize(ticket, latest.SignInId, new PredecessorLink(retired.GraceEnd!.Value, latest.Key));
         var successor = new StoredTicket(TicketEntries.NewKey(latest.Key), CacheVersion.None, userId, stamp, content)
         {
-            IsUnused = !retired.IsEnded,
+            IsUnused = isOffered,
         };
         successor = await entries.AddAsync(successor, lifetime).ConfigureAwait(false);
         if (!await TryLinkAsync(retired with { Successors = [successor.Key] }).ConfigureAwait(false))

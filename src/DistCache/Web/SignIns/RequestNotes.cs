@@ -7,6 +7,7 @@ namespace DistCache.Web;
 internal sealed class RequestNotes
 {
     private ImmutableStack<string> _endedUsers = [];
+    private ImmutableDictionary<string, bool> _verdicts = [];
 
     /// <summary>The scheme whose <c>AuthenticateAsync</c> is running. A sign-out from there is the verdict of a validator.</summary>
     public string? AuthenticatingScheme { get; set; }
@@ -17,6 +18,18 @@ internal sealed class RequestNotes
     /// <summary>Null before the request has read a ticket. This does not modify the context, so parallel tasks may call it.</summary>
     public static RequestNotes? Find(HttpContext? context) =>
         context?.Items.TryGetValue(typeof(RequestNotes), out var notes) == true ? (RequestNotes?)notes : null;
+
+    public void SetVerdict(string scheme, bool isAccepted) =>
+        ImmutableInterlocked.AddOrUpdate(ref _verdicts, scheme, isAccepted, (_, _) => isAccepted);
+
+    /// <summary>
+    /// Whether the application has accepted the request's ticket; null if it has not looked at the ticket. A validator that signs in
+    /// continues the ticket that it is looking at.
+    /// </summary>
+    public bool? HasAccepted(string scheme) =>
+        _verdicts.TryGetValue(scheme, out var isAccepted) ? isAccepted
+        : AuthenticatingScheme == scheme ? true
+        : null;
 
     public void AddEndedUser(string userId) => ImmutableInterlocked.Push(ref _endedUsers, userId);
 

@@ -31,7 +31,7 @@ internal sealed record StoredTicket(string Key, CacheVersion Version, string Use
     /// <summary>The key of the ticket that has superseded this one. In release 0.4 parallel requests add one key each.</summary>
     public IReadOnlyList<string> Successors { get; init; } = [];
 
-    /// <summary>The ticket has superseded another one, and no request has come with its cookie yet.</summary>
+    /// <summary>The ticket has superseded another one of the same person, and no request has come with its cookie yet.</summary>
     public bool IsUnused { get; init; }
 
     /// <summary>The ticket has no grace. Its entry only leads to its successor, or shows that a validator has rejected it.</summary>

@@ -84,9 +84,9 @@ internal sealed class TicketStore(
         {
             await RenewAsync(key, ticket).ConfigureAwait(false);
         }
-        else if (visit.Ticket is { } read)
+        else if (visit.Ticket is not null)
         {
-            await changes.StoreAsync(visit, ticket, RequestNotes.Of(httpContext).HasEndedAllOf(read.UserId)).ConfigureAwait(false);
+            await changes.StoreAsync(visit, ticket, RequestNotes.Of(httpContext)).ConfigureAwait(false);
         }
         else if (visit is { HasTwoHandlers: true, Seen: { } seen } && new TicketChanges(seen.ToTicket(), ticket).IsRenewal)
         {

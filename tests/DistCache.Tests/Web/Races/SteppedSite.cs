@@ -112,6 +112,11 @@ internal sealed class SteppedSite : IAsyncDisposable
             case ["login", var user]:
                 await context.SignInAsync(new(new ClaimsIdentity([new("sub", user)], "test")), WithToken(new(), "first"));
                 break;
+            case ["login", var user, var mark] when mark.Split('=') is [var name, var value]:
+                await SignInMarkedAsync(context, user, name, value);
+                break;
+            case ["token", var scheme]:
+                return await context.GetTokenAsync(scheme, TokenName) ?? "guest";
             case ["out"]:
                 await context.SignOutAsync();
                 break;
@@ -123,9 +128,31 @@ internal sealed class SteppedSite : IAsyncDisposable
         return "";
     }
 
+    /// <summary>The value is the token. It is also the issuer, a property if the name begins with @, or else a claim.</summary>
+    private static Task SignInMarkedAsync(HttpContext context, string user, string name, string value)
+    {
+        var identity = new ClaimsIdentity([new("sub", user, valueType: null, issuer: name == "issuer" ? value : null)], "test");
+        var properties = WithToken(new(), value);
+        if (name.StartsWith('@'))
+        {
+            properties.SetString(name, value);
+        }
+        else if (name != "issuer")
+        {
+            identity.AddClaim(new(name, value));
+        }
+
+        return context.SignInAsync(new(identity), properties);
+    }
+
     private static Task SignInAgainAsync(HttpContext context, AuthenticateResult current, string[] words)
     {
         var fresh = WithToken(new(), current.Properties!.GetTokenValue(TokenName)!);
+        foreach (var item in current.Properties!.Items.Where(static item => item.Key.StartsWith('@')))
+        {
+            fresh.Items.Add(item);
+        }
+
         return words switch
         {
             ["again"] => context.SignInAsync(current.Principal!, fresh),

@@ -1,0 +1,115 @@
+using Microsoft.AspNetCore.Authentication;
+using Microsoft.AspNetCore.Authentication.Cookies;
+using Microsoft.Extensions.DependencyInjection;
+using Jar = System.Collections.Immutable.ImmutableDictionary<string, string>;
+
+namespace DistCache.Tests.Web;
+
+/// <summary>Two tenants each have a user 1. The second signs in with the browser of the first, who has kept a copy of the cookie.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class EqualIdTests
+{
+    private static readonly TimeSpan Grace = TimeSpan.FromSeconds(30);
+    private static readonly string[] Marks = ["TenantId", "tid", "name", "email", "@company", "issuer"];
+    private static readonly string[] Uses = ["me", "again", "claim late", "claim amr", "refresh stolen"];
+
+    private SteppedSite _site = null!;
+    private string? _rejected;
+    private bool _signsOut;
+
+    [SetUp]
+    public void Start() =>
+        _site = new SteppedSite(isPlain: false, hasSessions: false, services =>
+            services.Configure<CookieAuthenticationOptions>("Cookies", options => options.Events.OnValidatePrincipal = ValidateAsync)
+        );
+
+    [TearDown]
+    public async Task StopAsync() => await _site.DisposeAsync();
+
+    [Test]
+    public async Task RejectedCookie_AfterASignInWithItsId_IsNobody([Values] bool signsOut, [Values] bool isSuperseded)
+    {
+        var (_, red) = await _site.RunAsync(Jar.Empty, "login 1 shop=red");
+        var copy = isSuperseded ? (await _site.RunAsync(red, "again")).Cookies : red;
+        (_rejected, _signsOut) = ("red", signsOut);
+
+        var (_, blue) = await _site.RunAsync(red, "login 1 shop=blue");
+
+        _rejected = null;
+        Assert.That((await UserAsync(copy), await UserAsync(blue)), Is.EqualTo(("guest", "shop=blue sub=1 blue")));
+    }
+
+    [Test]
+    public async Task AcceptedCookie_AfterASignInOfAnotherPerson_NeitherGetsNorChangesIt(
+        [ValueSource(nameof(Marks))] string mark,
+        [ValueSource(nameof(Uses))] string use,
+        [Values] bool isSuperseded
+    )
+    {
+        var (_, red) = await _site.RunAsync(Jar.Empty, $"login 1 {mark}=red");
+        var copy = isSuperseded ? (await _site.RunAsync(red, "again")).Cookies : red;
+        var (_, blue) = await _site.RunAsync(red, $"login 1 {mark}=blue");
+
+        (var seen, copy) = await _site.RunAsync(copy, $"me,{use}");
+
+        Assert.That(seen + await UserAsync(copy), Does.Contain("red").And.Not.Contain("blue"));
+        _site.Clock.Now += Grace;
+        Assert.That((await UserAsync(copy), await UserAsync(blue)), Is.EqualTo(("guest", await FreshAsync($"{mark}=blue"))));
+    }
+
+    [Test]
+    public async Task Cookie_ThatNoValidatorHasSeen_DoesNotGetOtherClaims()
+    {
+        await using var site = new SteppedSite(isPlain: false, hasSessions: false, static services =>
+            services
+                .AddAuthentication(static options => (options.DefaultScheme, options.DefaultAuthenticateScheme) = ("Cookies", "Other"))
+                .AddCookie("Other")
+        );
+        var (_, red) = await site.RunAsync(Jar.Empty, "login 1 shop=red");
+        await site.RunAsync(red, "login 1 shop=blue");
+
+        Assert.That((await site.RunAsync(red, "token Cookies")).Seen, Is.EqualTo("red"));
+    }
+
+    [Test]
+    public async Task NewName_SubmittedTwice_GivesBothRequestsOneLogin()
+    {
+        var (_, first) = await _site.RunAsync(Jar.Empty, "login 1 name=Ann");
+        var (_, lost) = await _site.RunAsync(first, "login 1 name=Anna");
+
+        var (_, browser) = await _site.RunAsync(first, "login 1 name=Anna");
+
+        _site.Clock.Now += Grace;
+        Assert.That(new[] { await UserAsync(lost), await UserAsync(browser) }, Is.All.EqualTo("name=Anna sub=1 Anna"));
+    }
+
+    /// <summary>The validator of ASP.NET Core's manual signs out a user whose claim LastChanged is outdated.</summary>
+    [TestCase("LastChanged", "LastChanged=new sub=1 new")]
+    [TestCase("name", "guest")]
+    public async Task Validator_ThatMeetsAReplacedClaim_DoesNotSignTheBrowserOut(string type, string expected)
+    {
+        var (_, first) = await _site.RunAsync(Jar.Empty, $"login 1 {type}=old");
+        var (_, browser) = await _site.RunAsync(first, $"login 1 {type}=new");
+        (_rejected, _signsOut) = ("old", true);
+
+        var late = await _site.StartAsync(first, "me");
+        await late.ActAsync();
+        await late.RespondAsync();
+
+        _site.Clock.Now += Grace;
+        Assert.That((late.Seen, await UserAsync(late.ApplyTo(browser))), Is.EqualTo((expected, $"{type}=new sub=1 new")));
+    }
+
+    private async Task ValidateAsync(CookieValidatePrincipalContext context)
+    {
+        if (context.Principal!.HasClaim(claim => claim.Value == _rejected))
+        {
+            context.RejectPrincipal();
+            await (_signsOut ? context.HttpContext.SignOutAsync() : Task.CompletedTask);
+        }
+    }
+
+    private async Task<string> FreshAsync(string mark) => await UserAsync((await _site.RunAsync(Jar.Empty, $"login 1 {mark}")).Cookies);
+
+    private async Task<string> UserAsync(Jar cookies) => (await _site.RunAsync(cookies, "me")).Seen;
+}
