@@ -76,7 +76,6 @@ internal sealed class LoginChanges(
         var seen = visit.Seen!;
         var request = new Request(
             new TicketChanges(seen.ToTicket(), ticket),
-            seen.Key,
             seen.UserId,
             UserIdToStore(ticket),
             notes.HasEndedAllOf(seen.UserId),
@@ -119,7 +118,7 @@ internal sealed class LoginChanges(
             if (step == Step.Yield)
             {
                 visit.Outcome = VisitOutcome.Overtaken;
-                if (!request.Changes.IsRenewal)
+                if (!request.Changes.IsRenewal || (latest.Ticket is { IsEnded: false } && !request.Changes.IsMereExtension))
                 {
                     Log.SignInOvertaken(logger, scheme);
                 }
@@ -157,24 +156,28 @@ internal sealed class LoginChanges(
         }
 
         var current = latest.ToTicket();
-        if (latest.Key != request.SeenKey && latest.UserId == request.SeenUserId && !PersonMarks.AreEqual(changes.Seen, current))
+
+        // If the latest ticket may be another person's, only a sign-in as that very person shares it.
+        var isForeign = latest.UserId == request.SeenUserId && TicketItems.HasOtherPerson(changes.Seen, current);
+        if (isForeign && !request.MayBeOtherPerson)
         {
-            // The latest ticket may be another person's. Only a sign-in as that very person shares it.
-            var isThatPerson = PersonMarks.AreEqual(changes.Wanted, current) && credentials.AreSame(current.Principal, wanted);
-            if (!request.MayBeOtherPerson || (isThatPerson && !latest.IsEnded))
-            {
-                return request.MayBeOtherPerson ? Step.Join : Step.Yield;
-            }
+            return Step.Yield;
+        }
+
+        if (
+            isForeign
+            && !latest.IsEnded
+            && PersonMarks.AreEqual(current, changes.Wanted)
+            && !new TicketChanges(current, changes.Wanted).ChangesClaims
+        )
+        {
+            return Step.Join;
         }
 
         if (HasOtherCredentials(request, latest))
         {
-            var hasProvedThem =
-                hasNewCredentials
-                && latest.UserId == request.UserId
-                && credentials.AreSame(current.Principal, wanted)
-                && PersonMarks.AreEqual(changes.Wanted, current);
-            return hasProvedThem && !latest.IsEnded ? Step.Join
+            var hasProvedThem = hasNewCredentials && latest.UserId == request.UserId && credentials.AreSame(current.Principal, wanted);
+            return hasProvedThem && !latest.IsEnded && !isForeign ? Step.Join
                 : hasNewCredentials && !changes.IsRenewal ? Step.Replace
                 : Step.Yield;
         }
@@ -209,8 +212,8 @@ internal sealed class LoginChanges(
         {
             Step.Join when !isSameUser => latest,
             Step.Renew or Step.Join => await writer.TryRenewAsync(latest!, ticket).ConfigureAwait(false),
-            Step.Supersede => await writer.TrySupersedeAsync(latest!, ticket, isOffered: isMerged).ConfigureAwait(false),
-            Step.Replace => await writer.TryReplaceAsync(latest!, request.UserId, ticket).ConfigureAwait(false),
+            Step.Supersede => await writer.TrySupersedeAsync(latest!, ticket, request.MayBeOtherPerson).ConfigureAwait(false),
+            Step.Replace => await writer.TryReplaceAsync(latest!, request.UserId, ticket, request.MayBeOtherPerson).ConfigureAwait(false),
             _ => latest,
         };
     }
@@ -234,20 +237,15 @@ internal sealed class LoginChanges(
         return userId;
     }
 
-    private sealed record Request(
-        TicketChanges Changes,
-        string SeenKey,
-        string SeenUserId,
-        string UserId,
-        bool HasEndedAll,
-        bool? IsAccepted
-    )
+    private sealed record Request(TicketChanges Changes, string SeenUserId, string UserId, bool HasEndedAll, bool? IsAccepted)
     {
         /// <summary>Users without an id cannot be told apart, so they count as different.</summary>
         public bool IsSameUser => UserId.Length > 0 && UserId == SeenUserId;
 
         /// <summary>Equal ids do not prove the same person. An application that has not looked at a ticket is not updating it.</summary>
         public bool MayBeOtherPerson { get; } =
-            !Changes.IsRenewal && (!PersonMarks.AreEqual(Changes.Seen, Changes.Wanted) || (IsAccepted is null && Changes.ChangesClaims));
+            Changes.IsRenewal
+                ? PersonMarks.IsAnyReplaced(Changes.Seen, Changes.Wanted)
+                : !PersonMarks.AreEqual(Changes.Seen, Changes.Wanted) || (IsAccepted is null && Changes.ChangesClaims);
     }
 }

@@ -43,22 +43,22 @@ internal sealed class LoginWriter(
     /// <summary>Stores a ticket of the same user under a new key. The latest ticket stays valid for its grace.</summary>
     /// <param name="latest">The login's latest ticket.</param>
     /// <param name="ticket">Its successor.</param>
-    /// <param name="isOffered">The old cookie is answered with the new cookie, until that has been used.</param>
-    public Task<StoredTicket?> TrySupersedeAsync(StoredTicket latest, AuthenticationTicket ticket, bool isOffered)
+    /// <param name="mayBeOtherPerson">The old cookie must get nothing of the successor.</param>
+    public Task<StoredTicket?> TrySupersedeAsync(StoredTicket latest, AuthenticationTicket ticket, bool mayBeOtherPerson)
     {
         // The cookie handler of release 0.4 removes a ticket that it finds expired, which would end the successor too.
         var now = time.GetUtcNow();
         var untilExpiry = latest.ToTicket().Properties.ExpiresUtc - now - TicketEntries.ShortestLifetime;
         var graceEnd = now + (untilExpiry < Logins.Grace ? untilExpiry.Value : Logins.Grace);
         var retired = graceEnd > now ? latest with { GraceEnd = graceEnd } : latest.Ended();
-        return TryAppendAsync(retired, latest, latest.UserId, ticket, isOffered && !retired.IsEnded);
+        return TryAppendAsync(retired, latest, latest.UserId, ticket, mayBeOtherPerson);
     }
 
     /// <summary>Stores a ticket under a new key, and ends the latest ticket at once.</summary>
-    public async Task<StoredTicket?> TryReplaceAsync(StoredTicket latest, string userId, AuthenticationTicket ticket)
+    public async Task<StoredTicket?> TryReplaceAsync(StoredTicket latest, string userId, AuthenticationTicket ticket, bool mayBeOtherPerson)
     {
         await logins.EndBranchesAsync(latest).ConfigureAwait(false);
-        return await TryAppendAsync(latest.Ended(), latest, userId, ticket, isOffered: false).ConfigureAwait(false);
+        return await TryAppendAsync(latest.Ended(), latest, userId, ticket, mayBeOtherPerson).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -74,7 +74,7 @@ internal sealed class LoginWriter(
         StoredTicket latest,
         string userId,
         AuthenticationTicket ticket,
-        bool isOffered
+        bool mayBeOtherPerson
     )
     {
         var (lifetime, oldLifetime) = (entries.LifetimeOf(ticket), entries.LifetimeOf(latest.ToTicket()));
@@ -85,10 +85,11 @@ internal sealed class LoginWriter(
             return null;
         }
 
-        var content = TicketItems.Serialize(ticket, latest.SignInId, new PredecessorLink(retired.GraceEnd!.Value, latest.Key));
+        var signInId = mayBeOtherPerson && isSameUser ? TicketItems.NewSignInIdOfOtherPerson() : latest.SignInId;
+        var content = TicketItems.Serialize(ticket, signInId, new PredecessorLink(retired.GraceEnd!.Value, latest.Key));
         var successor = new StoredTicket(TicketEntries.NewKey(latest.Key), CacheVersion.None, userId, stamp, content)
         {
-            IsUnused = isOffered,
+            IsUnused = !retired.IsEnded && !mayBeOtherPerson,
         };
         successor = await entries.AddAsync(successor, lifetime).ConfigureAwait(false);
         if (!await TryLinkAsync(retired with { Successors = [successor.Key] }).ConfigureAwait(false))

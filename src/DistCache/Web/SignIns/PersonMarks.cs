@@ -29,6 +29,13 @@ internal static class PersonMarks
 
     public static bool AreEqual(AuthenticationTicket first, AuthenticationTicket second) => Of(first).SetEquals(Of(second));
 
+    /// <summary>Unlike a new sign-in, a renewal may add or drop a mark, as a transformation of claims does.</summary>
+    public static bool IsAnyReplaced(AuthenticationTicket before, AuthenticationTicket now)
+    {
+        var (earlier, later) = (Of(before), Of(now));
+        return earlier.Except(later).IntersectBy(later.Except(earlier).Select(static mark => mark.Name), static mark => mark.Name).Any();
+    }
+
     private static HashSet<(string Name, string? Value, string? Issuer)> Of(AuthenticationTicket ticket) =>
         [
             .. from claim in ticket.Principal.Claims
@@ -41,9 +48,12 @@ internal static class PersonMarks
 
     private static string? IssuerOfId(Claim claim) => IdNames.Contains(LastPartOf(claim.Type)) ? claim.Issuer : null;
 
-    private static bool IsMark(string name) =>
-        LastPartOf(name) is var last && (Names.Contains(last) || PartsOfNames.Any(part => last.Contains(part, StringComparison.Ordinal)));
+    private static bool IsMark(string name)
+    {
+        // The type of a claim is often a URL, whose host says nothing about the claim.
+        var path = name.Split('/', 4) is [_, "", _, var rest] ? rest : name;
+        return Names.Contains(LastPartOf(path)) || PartsOfNames.Any(part => path.Contains(part, StringComparison.OrdinalIgnoreCase));
+    }
 
-    /// <summary>The type of a claim is often a URI, whose host says nothing about the claim.</summary>
     private static string LastPartOf(string name) => name[(name.LastIndexOfAny(['/', ':']) + 1)..].ToLowerInvariant();
 }

@@ -17,7 +17,16 @@ internal static class TicketItems
 
     private const int SignInIdBytes = 12;
 
+    /// <summary>No Base64 has this character. Another id alone proves nothing, because release 0.4 gives every successor one.</summary>
+    private const char OtherPerson = '!';
+
     public static string NewSignInId() => Convert.ToBase64String(TicketEntries.NewRandom(SignInIdBytes));
+
+    public static string NewSignInIdOfOtherPerson() => OtherPerson + NewSignInId();
+
+    /// <summary>Whether a sign-in between two tickets of a login may have been another person's.</summary>
+    public static bool HasOtherPerson(AuthenticationTicket earlier, AuthenticationTicket later) =>
+        SignInIdOf(later) is [OtherPerson, ..] id && id != SignInIdOf(earlier);
 
     public static string? SignInIdOf(AuthenticationTicket ticket) => ticket.Properties.GetString(SignInIdItem);
 

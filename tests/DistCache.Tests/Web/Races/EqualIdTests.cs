@@ -10,7 +10,7 @@ namespace DistCache.Tests.Web;
 internal sealed class EqualIdTests
 {
     private static readonly TimeSpan Grace = TimeSpan.FromSeconds(30);
-    private static readonly string[] Marks = ["TenantId", "tid", "name", "email", "@company", "issuer"];
+    private static readonly string[] Marks = ["TenantId", "https://shop.test/tenant/id", "tid", "name", "email", "@company", "issuer"];
     private static readonly string[] Uses = ["me", "again", "claim late", "claim amr", "refresh stolen"];
 
     private SteppedSite _site = null!;
@@ -58,7 +58,7 @@ internal sealed class EqualIdTests
     }
 
     [Test]
-    public async Task Cookie_ThatNoValidatorHasSeen_DoesNotGetOtherClaims()
+    public async Task Cookie_ThatNoValidatorHasSeen_DoesNotGetOtherClaims([Values("again", "claim amr", "refresh stolen")] string use)
     {
         await using var site = new SteppedSite(isPlain: false, hasSessions: false, static services =>
             services
@@ -66,9 +66,26 @@ internal sealed class EqualIdTests
                 .AddCookie("Other")
         );
         var (_, red) = await site.RunAsync(Jar.Empty, "login 1 shop=red");
-        await site.RunAsync(red, "login 1 shop=blue");
+        var (_, blue) = await site.RunAsync(red, "login 1 shop=blue");
+        var (_, repeated) = await site.RunAsync(red, "login 1 shop=blue");
 
-        Assert.That((await site.RunAsync(red, "token Cookies")).Seen, Is.EqualTo("red"));
+        (_, red) = await site.RunAsync(red, $"in Cookies {use}");
+
+        Assert.That(await TokenAsync(red), Is.EqualTo("red"));
+        site.Clock.Now += Grace;
+        Assert.That((await TokenAsync(blue), await TokenAsync(repeated)), Is.EqualTo(("blue", "blue")));
+
+        async Task<string> TokenAsync(Jar cookies) => (await site.RunAsync(cookies, "token Cookies")).Seen;
+    }
+
+    [Test]
+    public async Task SignIn_WithTheOldPropertiesAndAnotherTenant_GetsANewKey()
+    {
+        var (_, red) = await _site.RunAsync(Jar.Empty, "login 1 tid=red");
+
+        var (_, blue) = await _site.RunAsync(red, "switch tid blue");
+
+        Assert.That((await UserAsync(red), await UserAsync(blue)), Is.EqualTo(("sub=1 tid=red red", "sub=1 tid=blue red")));
     }
 
     [Test]
@@ -85,6 +102,7 @@ internal sealed class EqualIdTests
 
     /// <summary>The validator of ASP.NET Core's manual signs out a user whose claim LastChanged is outdated.</summary>
     [TestCase("LastChanged", "LastChanged=new sub=1 new")]
+    [TestCase("https://company.test/changed", "https://company.test/changed=new sub=1 new")]
     [TestCase("name", "guest")]
     public async Task Validator_ThatMeetsAReplacedClaim_DoesNotSignTheBrowserOut(string type, string expected)
     {

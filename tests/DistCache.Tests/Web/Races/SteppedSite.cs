@@ -115,6 +115,9 @@ internal sealed class SteppedSite : IAsyncDisposable
             case ["login", var user, var mark] when mark.Split('=') is [var name, var value]:
                 await SignInMarkedAsync(context, user, name, value);
                 break;
+            case ["in", var scheme, .. var words]:
+                await SignInAgainAsync(context, await context.AuthenticateAsync(scheme), words);
+                break;
             case ["token", var scheme]:
                 return await context.GetTokenAsync(scheme, TokenName) ?? "guest";
             case ["out"]:
@@ -159,6 +162,10 @@ internal sealed class SteppedSite : IAsyncDisposable
             ["claim", var type] => context.SignInAsync(
                 new(new ClaimsIdentity([.. current.Principal!.Claims, new(type, "1")], "test")),
                 fresh
+            ),
+            ["switch", var type, var value] => context.SignInAsync(
+                new(new ClaimsIdentity(current.Principal!.Claims.Select(claim => claim.Type == type ? new(type, value) : claim), "test")),
+                current.Properties
             ),
             ["refresh", var token] => context.SignInAsync(current.Principal!, WithToken(current.Properties!, token)),
             _ => throw new ArgumentException($"No such action: {words[0]}", nameof(words)),
