@@ -29,7 +29,13 @@ internal sealed class MixedDnsSplitTests : ClusterTest, IDisposable
         SwitchedNetwork.Require();
         var released = await ReleasedNode.GetProgramAsync("0.5");
         var network = new SwitchedNetwork(3);
-        var cluster = NewCluster(network, 3, PatientCalls, "--DistCache:Strict=true", $"--DistCache:Secret={DistCacheSecrets.Create()}");
+        var cluster = NewCluster(
+            network,
+            3,
+            PatientCalls,
+            "--DistCache:Strict=true",
+            $"--DistCache:Cluster:SharedSecret={DistCacheSecrets.Create()}"
+        );
         cluster.SeedSource = $"{Name}:7600";
         ListEachOther(0, 1, 2);
         await Task.WhenAll(Enumerable.Range(0, 3).Select(index => StartAsync(cluster, index, released)));

@@ -100,11 +100,11 @@ internal sealed class DnsSeedScenarios : MajorityScenario
         CreateNamed(servers: 2);
         Nodes[1].Start();
         Nodes[1].Crash(isMachineOff: true);
-        _answer = _ => isDeadOneListedAtFirst && Simulation.Elapsed < 10 * Second ? [Nodes[1]] : [];
+        _answer = _ => isDeadOneListedAtFirst && Simulation.Elapsed < 45 * Second ? [Nodes[1]] : [];
         Nodes[0].Start();
 
         var call = CacheCluster.CacheOf(Nodes[0]).Caches.Items.TryAcquireLockAsync("migrations").AsTask();
-        Simulation.Run(30 * Second);
+        Simulation.Run((isDeadOneListedAtFirst ? 70 : 30) * Second);
 
         Assert.That(call.IsCompleted, Is.False);
         var held = Await(call);
@@ -137,6 +137,7 @@ internal sealed class DnsSeedScenarios : MajorityScenario
     [TestCase("whole", null)]
     [TestCase("untrusted", "Set Cluster.TrustDnsSeeds")]
     [TestCase("untrusted by another", "not all voters rely")]
+    [TestCase("one name for each", "the name of a lost machine")]
     [TestCase("fixed subset", "only some of the servers")]
     [TestCase("random subset", "only some of the servers")]
     [TestCase("failing", "fail or are empty")]
@@ -152,6 +153,13 @@ internal sealed class DnsSeedScenarios : MajorityScenario
                 "failing" when Simulation.Elapsed > 60 * Second => null,
                 _ => Nodes,
             };
+        if (name == "one name for each")
+        {
+            Cluster.Members.SourceOf = _ => new CombinedSeedSource([
+                .. Nodes.Select(static node => new DnsName(() => [node], isTrusted: true)),
+            ]);
+        }
+
         Cluster.Form();
         Simulation.Run(200 * Second);
         Assert.That((StatusOf(Nodes[0]).RecoveryProblem, CountOf(NoRecovery)), Is.EqualTo(((object?)null, 0)));

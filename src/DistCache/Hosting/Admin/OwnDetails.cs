@@ -43,7 +43,7 @@ internal sealed class OwnDetails(
             UnfinishedChange = security.UnfinishedChange,
             SecretProblem = GuessableSecrets.Describe(options),
             LockProblem = voters?.Problem,
-            LockRecoveryProblem = voters?.RecoveryProblem?.Text,
+            LockRecoveryProblem = voters?.RecoveryNote,
             FileProblem = restart.FindWaitForFiles(),
             CutOffServers = [.. absent.FindUnexplained().Select(static server => server.Identity.Name.ToString())],
             Carrier = countDataChannels() switch

@@ -14,6 +14,9 @@ internal sealed record ElectorateStatus(string[] Voters, string[] Missing, strin
     /// <summary>Null if a lost majority would recover by itself, or if no node has asked for a renewing lock.</summary>
     public RecoveryProblem? RecoveryProblem { get; init; }
 
+    /// <summary>The <see cref="RecoveryProblem"/> for the report of the cluster.</summary>
+    public string? RecoveryNote => RecoveryProblem?.Text;
+
     /// <summary>Why a lock can still get two holders; null if all servers follow the rule.</summary>
     public string? Warning =>
         NonVoters.Length == 0

@@ -29,7 +29,7 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
 
     /// <summary>
     /// A server that is listed again within this time of its last renewal votes on in its electorate. Even a stale answer then shows it to
-    /// the other side before the time for a verdict is over.
+    /// the other side before the time for a verdict is over, unless the answer of that last renewal was stale too (docs/decisions/0045).
     /// </summary>
     public static readonly TimeSpan LongestOutage = SeedListing.DropTime - Staleness;
 

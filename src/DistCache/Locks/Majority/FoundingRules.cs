@@ -36,7 +36,8 @@ internal sealed class FoundingRules(NodeContext context, LocalVoter localVoter, 
     /// </summary>
     public bool MayBeUnlistedFirst(IMembership membership) =>
         _gone is { Source: not null, IsSourceTrusted: false, Listing.HasKnownOthers: false }
-        && membership.Seeds is { Listed: null or [], HasEverHadOutage: false };
+        && membership.Seeds is { Listed: null or [], HasEverHadOutage: false }
+        && !_gone.Listing.HasAnsweredWithin(Patience);
 
     /// <summary>
     /// The platform says that these instances run. Even one of them may have all voters, because an electorate shrinks with its side of a

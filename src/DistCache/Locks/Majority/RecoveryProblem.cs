@@ -1,3 +1,4 @@
+using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
 
@@ -18,6 +19,10 @@ internal sealed record RecoveryProblem(string Reason, bool IsChosen = false)
         {
             { IsEnabled: false } => new("Cluster.DetectGoneMembers is off.", IsChosen: true),
             { Source: null } => OfFixedSeeds(gone, electorate),
+            { Source: var names } when CombinedSeedSource.HasSeveralDnsNames(names) => new(
+                $"the name of a lost machine usually keeps its address or stops resolving, and neither says that it is gone. {Remedy}",
+                IsChosen: true
+            ),
             { IsSourceTrusted: false } => new(
                 $"the DNS answers for {gone.Source} are not trusted to say which instances are gone. Set Cluster.TrustDnsSeeds if all "
                     + "machines get the same answers, as with Docker Compose or Amazon ECS, but never with Docker Swarm."

@@ -43,6 +43,10 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
     /// <summary>Whether a <see cref="Name"/> is that of more than one dynamic source.</summary>
     public static bool NamesSeveral(string? name) => name?.Contains(NameSeparator, StringComparison.Ordinal) == true;
 
+    /// <summary>Whether a <see cref="Name"/> has more than one DNS name, which usually means one for each machine.</summary>
+    public static bool HasSeveralDnsNames(string name) =>
+        name.Split(NameSeparator).Count(static part => !IsList(part) && PeerAddressRange.TryParse(part, out _)) > 1;
+
     /// <summary>True if the entry names a file or a web page with addresses, instead of being an address.</summary>
     public static bool IsList(string entry) =>
         entry.StartsWith(FilePrefix, StringComparison.Ordinal) || entry.StartsWith(HttpPrefix, StringComparison.OrdinalIgnoreCase);
@@ -63,6 +67,7 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
         return new SeedList([.. lists.SelectMany(list => list.Ranges).Distinct()], lists.All(list => list.IsComplete))
         {
             Listed = hasAnswer ? [.. listing.SelectMany(part => part.List.Listed ?? []).Distinct()] : null,
+            IsListedWhole = listing.All(static part => part.List.IsComplete),
             HasOutage = lists.Any(static list => list.HasOutage),
         };
     }

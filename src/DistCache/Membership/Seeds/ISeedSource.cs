@@ -33,6 +33,9 @@ internal readonly record struct SeedList(IReadOnlyList<PeerAddressRange> Ranges,
     /// </summary>
     public IReadOnlyList<PeerAddressRange>? Listed { get; init; }
 
+    /// <summary>Whether all sources that count for <see cref="Listed"/> have answered; null if <see cref="IsComplete"/> says it.</summary>
+    public bool? IsListedWhole { get; init; }
+
     /// <summary>A source is out of service. A name or a file that does not exist is no outage: it may list only ready instances.</summary>
     public bool HasOutage { get; init; }
 

@@ -62,7 +62,8 @@ internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogge
         PeerAddress[] addresses = [.. list.Addresses];
         if (list.Listed is [_, ..] listed)
         {
-            Answered?.Invoke(new SeedAnswer(listed.SelectMany(static range => range.Addresses).ToHashSet(), list.IsComplete, askedAt));
+            var isWhole = list.IsListedWhole ?? list.IsComplete;
+            Answered?.Invoke(new SeedAnswer(listed.SelectMany(static range => range.Addresses).ToHashSet(), isWhole, askedAt));
         }
 
         if (list.HasOutage)

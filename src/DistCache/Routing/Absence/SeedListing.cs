@@ -48,6 +48,7 @@ internal sealed class SeedListing(TimeProvider time)
     private volatile bool _hasAnswered;
     private volatile bool _hasKnownOthers;
     private long? _followedSince;
+    private long? _answeredAt;
 
     /// <summary>Whether the source has ever listed anybody.</summary>
     public bool HasAnswered => _hasAnswered;
@@ -196,7 +197,7 @@ internal sealed class SeedListing(TimeProvider time)
         var now = time.GetTimestamp();
         lock (_lock)
         {
-            _hasAnswered = true;
+            (_hasAnswered, _answeredAt) = (true, now);
             foreach (var address in answer.Addresses)
             {
                 // An address that is listed anew belongs to another instance.
@@ -293,6 +294,14 @@ internal sealed class SeedListing(TimeProvider time)
             {
                 row.HasEnded = true;
             }
+        }
+    }
+
+    public bool HasAnsweredWithin(TimeSpan duration)
+    {
+        lock (_lock)
+        {
+            return _answeredAt is { } answeredAt && time.GetElapsedTime(answeredAt) < duration;
         }
     }
 

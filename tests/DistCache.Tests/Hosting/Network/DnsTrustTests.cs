@@ -46,6 +46,26 @@ internal sealed class DnsTrustTests
         Assert.That((string.Join(' ', list.Ranges), list.Listed!.Single().Host), Is.EqualTo(("10.0.0.1:7600 10.0.0.2:7600", "10.0.0.2")));
     }
 
+    [Test]
+    public async Task Name_ThatDoesNotResolve_SpoilsTheAnswerOfAFunctionOnlyIfItIsTrusted([Values] bool isTrusted)
+    {
+        var source = new CombinedSeedSource([
+            PolledSeedSource.OfName(
+                PeerAddress.Parse("shop:7600"),
+                static (_, _) => throw new IOException(),
+                NullLogger.Instance,
+                isTrusted
+            ),
+            PolledSeedSource.OfFunction(static _ => new(["10.0.0.2:7600"]), NullLogger.Instance),
+        ]);
+        var (connector, answers) = (new SeedConnector(source, new ManualTime(), NullLogger.Instance), new List<SeedAnswer>());
+        connector.Answered += answers.Add;
+
+        await connector.ResolveAsync(default);
+
+        Assert.That(answers.Single().IsWhole, Is.EqualTo(!isTrusted));
+    }
+
     [TestCase("shop-cache:7600-7602", true, null)]
     [TestCase("shop-cache:7600", false, "DetectGoneMembers is off")]
     [TestCase("10.0.0.5:7600-7602", true, "has no DNS name")]
