@@ -73,6 +73,12 @@ internal static class TransportLimits
     public const int BatchBytes = 32 << 10;
 
     /// <summary>
+    /// What a connection reads, or cuts into chunks, in one turn of a busy thread pool before other work goes on. It equals a flow-control
+    /// window, which bounds a turn of the gRPC libraries.
+    /// </summary>
+    public const int TurnBytes = ServerWindowBytes;
+
+    /// <summary>
     /// The chunk size while the data channels are busy. A chunk is copied five times on its way, and each time takes a processor away from
     /// small messages for some tens of microseconds.
     /// </summary>

@@ -19,8 +19,11 @@ internal sealed class PolledSocket : LeanSocket
     /// <summary>No further event will come, so nobody may wait for one.</summary>
     private volatile bool _hasEnded;
 
-    /// <summary>The socket is new, or the reader has had an event and has not read since.</summary>
+    /// <summary>The socket is new, or the reader has had an event and its turn has not ended.</summary>
     private bool _mayHaveBytes = true;
+
+    /// <summary>The bytes of the full reads since the last event.</summary>
+    private int _turnBytes;
 
     public PolledSocket(Socket socket, SocketPoller poller)
         : base(socket)
@@ -134,7 +137,7 @@ internal sealed class PolledSocket : LeanSocket
             {
                 using var cancellation = cancellationToken.OnCancel(_readable);
                 await _readable.WaitAsync().ConfigureAwait(false);
-                _mayHaveBytes = true;
+                (_mayHaveBytes, _turnBytes) = (true, 0);
             }
 
             cancellationToken.ThrowIfCancellationRequested();
@@ -150,14 +153,28 @@ internal sealed class PolledSocket : LeanSocket
                 continue;
             }
 
-            // A shorter read has emptied the socket. After a full one the other sockets have their turn, and a new event follows.
+            // A shorter read has emptied the socket.
             if (count == buffer.Length && !_mayHaveBytes && !_hasEnded)
             {
-                _poller.Rearm(Socket, _id);
+                ContinueOrEndTurn(count);
             }
 
             OnReceived?.Invoke(count);
             return error == SocketError.Success ? count : throw Broken(new SocketException((int)error));
+        }
+    }
+
+    /// <summary>
+    /// After a full read the other sockets have their turn, and a new event follows. But if that event would cost a turn of the thread
+    /// pool, the reader first goes on for up to <see cref="TransportLimits.TurnBytes"/>.
+    /// </summary>
+    private void ContinueOrEndTurn(int count)
+    {
+        _turnBytes += count;
+        _mayHaveBytes = !SocketPoller.IsInQuickRound && _turnBytes < TransportLimits.TurnBytes;
+        if (!_mayHaveBytes)
+        {
+            _poller.Rearm(Socket, _id);
         }
     }
 

@@ -35,6 +35,9 @@ internal sealed class SocketPoller : IDisposable
     [ThreadStatic]
     private static bool _isPolling;
 
+    [ThreadStatic]
+    private static bool _hasRested;
+
     private readonly Epoll _epoll;
     private readonly ConcurrentDictionary<int, PolledSocket> _sockets = new();
     private readonly ManualResetEventSlim _hasPoolRun = new(initialState: true, spinCount: 0);
@@ -52,6 +55,9 @@ internal sealed class SocketPoller : IDisposable
 
     /// <summary>True on the thread of any poller.</summary>
     public static bool IsCurrentThread => _isPolling;
+
+    /// <summary>True on the thread of a poller whose present round has not had to wait for the thread pool.</summary>
+    public static bool IsInQuickRound => _isPolling && !_hasRested;
 
     /// <summary>Null if the system has no epoll.</summary>
     public static SocketPoller? TryStart() => Epoll.TryCreate() is { } epoll ? new(epoll) : null;
@@ -113,9 +119,9 @@ internal sealed class SocketPoller : IDisposable
         while (!_isDisposed)
         {
             var count = _epoll.Wait(blocks: true);
-            var hasRested = RestIfThreadPoolIsStarved();
+            _hasRested = RestIfThreadPoolIsStarved();
             Dispatch(count);
-            if (hasRested)
+            if (_hasRested)
             {
                 // All peers get their answers in the same turn. Otherwise one of them would always have just heard from this node.
                 Dispatch(_epoll.Wait(blocks: false));
