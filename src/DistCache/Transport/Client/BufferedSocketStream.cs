@@ -8,7 +8,9 @@ namespace DistCache.Transport;
 /// The buffered socket of an outgoing connection. It reads all available bytes with one system call. Without the buffer, TLS and the HTTP/2
 /// client would read each header and each payload separately, each after a zero-byte read that waits for data.
 /// </summary>
-internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket, ownsSocket: true)
+/// <param name="socket">The connection, which this object owns.</param>
+/// <param name="gate">Null if TLS runs on this stream, because TLS may need several writes for one frame.</param>
+internal sealed class BufferedSocketStream(Socket socket, WriteLoopGate? gate = null) : NetworkStream(socket, ownsSocket: true)
 {
     private const byte SettingsFrame = 4;
 
@@ -25,6 +27,9 @@ internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket
 
     public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
         _start < _end ? new ValueTask<int>(Take(buffer.Span)) : FillAsync(buffer, cancellationToken);
+
+    public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default) =>
+        gate is null ? base.WriteAsync(buffer, cancellationToken) : gate.PassAsync(base.WriteAsync(buffer, cancellationToken));
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<int> FillAsync(Memory<byte> buffer, CancellationToken cancellationToken)
@@ -54,12 +59,15 @@ internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket
 /// certificate, and a rejection may surface as any kind of exception. The only reliable sign is data: a server that accepts the certificate
 /// sends something over TLS, and a server that rejects it never does.
 /// </summary>
-internal sealed class DialledTlsStream(BufferedSocketStream connection) : SslStream(connection)
+internal sealed class DialledTlsStream(BufferedSocketStream connection, WriteLoopGate gate) : SslStream(connection)
 {
     private volatile bool _isAccepted;
 
     /// <summary>True once the server is known to have accepted this node's certificate.</summary>
     public bool IsAccepted => _isAccepted;
+
+    public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default) =>
+        gate.PassAsync(base.WriteAsync(buffer, cancellationToken));
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)

@@ -27,6 +27,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     private readonly byte[] _nonce = RandomNumberGenerator.GetBytes(Hello.NonceBytes);
     private readonly TimeLimit _lifetime = new(TransportLimits.HandshakeTimeout, context.Time);
     private readonly LeanDial? _lean = triesLean ? new(context, address) : null;
+    private readonly WriteLoopGate _gate = new();
     private AsyncDuplexStreamingCall<Batch, Batch>? _call;
     private BufferedSocketStream? _socket;
     private DialledTlsStream? _tls;
@@ -290,7 +291,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         var addresses = await Dns.GetHostAddressesAsync(address.Host, either.Token).ConfigureAwait(false);
         var race = new HappyEyeballs((targets, token) => HappyEyeballs.ConnectAsync(targets, address.Port, token), context.Time);
         var socket = await race.RunAsync(addresses, either.Token).ConfigureAwait(false);
-        _socket = new BufferedSocketStream(socket);
+        _socket = new BufferedSocketStream(socket, Kind == ConnectionKind.ClearText ? _gate : null);
 
         // Close the socket explicitly, or the HTTP client would keep it in its pool.
         _lifetime.Token.OnCancel(static stream => ((IDisposable)stream!).Dispose(), _socket);
@@ -300,7 +301,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             return _socket;
         }
 
-        var secured = await TlsHandshake.DialAsync(context, _socket, address, either.Token).ConfigureAwait(false);
+        var secured = await TlsHandshake.DialAsync(context, _socket, _gate, address, either.Token).ConfigureAwait(false);
         _tls = secured;
         return secured;
     }
@@ -313,6 +314,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             request.Options.Set(Key, connector);
             request.Headers.Host = AuthorityOf(address);
             request.VersionPolicy = HttpVersionPolicy.RequestVersionExact;
+            request.Content = new RequestContent(request.Content!, connector._gate);
             return base.SendAsync(request, cancellationToken);
         }
     }

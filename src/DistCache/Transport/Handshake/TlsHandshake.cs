@@ -39,13 +39,14 @@ internal static class TlsHandshake
     public static async ValueTask<DialledTlsStream> DialAsync(
         TransportContext context,
         BufferedSocketStream connection,
+        WriteLoopGate gate,
         PeerAddress address,
         CancellationToken cancellationToken
     )
     {
         string? flaw = null;
         var options = CreateClientOptions(context, address, found => flaw = found);
-        var stream = new DialledTlsStream(connection);
+        var stream = new DialledTlsStream(connection, gate);
         try
         {
             await stream.AuthenticateAsClientAsync(options, cancellationToken).ConfigureAwait(false);
