@@ -9,7 +9,7 @@ namespace DistCache.Transport;
 /// <summary>
 /// The only writer of a stream. Any thread appends messages under a short lock. A single loop, which continues on the thread that wakes it,
 /// sends the collected messages while the next batch is collected. On the bulk channel a long message is sent in chunks, one chunk with
-/// each batch. Long messages take turns, so that none has to wait until another is complete.
+/// each batch, or more after a slow batch. Long messages take turns, so that none has to wait until another is complete.
 /// </summary>
 /// <param name="channel">The stream's channel.</param>
 /// <param name="clock">Sent with every message.</param>
@@ -34,6 +34,7 @@ internal sealed class BatchWriter(
     private Gathered _sending = new();
     private int _isDeferred;
     private long _sentBytes;
+    private long? _roundBegunAt;
     private bool _closed;
 
     public bool IsForData => channel == PeerChannel.Data;
@@ -168,9 +169,9 @@ internal sealed class BatchWriter(
                 {
                     await send(new Batch(_sending.Bytes.Written[start.._sending.Ends[i]]), i + 1 < _sending.Ends.Count)
                         .ConfigureAwait(false);
+                    Volatile.Write(ref _sentBytes, _sentBytes + _sending.Ends[i] - start);
                 }
 
-                Volatile.Write(ref _sentBytes, _sentBytes + _sending.Bytes.Length);
                 Metrics.BatchSent(_sending.Messages);
                 _sending.Clear();
                 onSent?.Invoke();
@@ -182,36 +183,50 @@ internal sealed class BatchWriter(
         } while (await _work.Reader.WaitToReadAsync().ConfigureAwait(false));
     }
 
-    /// <summary>Takes all collected messages, and the next chunk of the long message whose turn it is.</summary>
-    /// <param name="isCut">True if that long message has more chunks.</param>
+    /// <summary>Takes all collected messages, the next chunk of a long message, and further chunks that are overdue.</summary>
+    /// <param name="isCut">True if the long message of the last chunk has more chunks.</param>
     private bool TryTake(out bool isCut)
     {
         lock (_lock)
         {
             isCut = false;
-            if (_long is [var message, ..])
+            if (_long.Count == 0)
             {
-                for (var end = Math.Min(message.Length, message.Sent + throttle.ChunkBytes); message.Sent < end; )
+                _roundBegunAt = null;
+            }
+            else
+            {
+                var (end, chunkBytes) = (_gathering.Bytes.Length + throttle.BeginRound(ref _roundBegunAt), throttle.ChunkBytes);
+                do
                 {
-                    ControlCodec.Write(_gathering.Bytes, message.Id, clock.Current, message.Take(end - message.Sent));
-                    _gathering.Add(_gathering.Bytes, _batchBytes);
-                }
-
-                _long.RemoveAt(0);
-                isCut = message.Sent < message.Length;
-                if (isCut)
-                {
-                    _long.Add(message);
-                }
-                else
-                {
-                    message.Release();
-                }
+                    isCut = TakeChunkLocked(chunkBytes);
+                } while (_long.Count > 0 && _gathering.Bytes.Length + chunkBytes <= end);
             }
 
             (_gathering, _sending) = (_sending, _gathering);
             return _sending.Ends.Count > 0;
         }
+    }
+
+    /// <summary>Takes a chunk of the long message whose turn it is. Returns true if that message has more chunks.</summary>
+    private bool TakeChunkLocked(int chunkBytes)
+    {
+        var message = _long[0];
+        for (var end = Math.Min(message.Length, message.Sent + chunkBytes); message.Sent < end; )
+        {
+            ControlCodec.Write(_gathering.Bytes, message.Id, clock.Current, message.Take(end - message.Sent));
+            _gathering.Add(_gathering.Bytes, _batchBytes);
+        }
+
+        _long.RemoveAt(0);
+        if (message.Sent < message.Length)
+        {
+            _long.Add(message);
+            return true;
+        }
+
+        message.Release();
+        return false;
     }
 
     /// <summary>Encoded messages, and the offset at which each gRPC message ends.</summary>

@@ -26,6 +26,19 @@ internal sealed class BulkThrottle(TimeProvider time, Func<bool>? isServing = nu
 
     private bool IsBusy => time.GetElapsedTime(Volatile.Read(ref _busyAt)) < TransportLimits.BusyWithin && isServing?.Invoke() != false;
 
+    /// <summary>
+    /// Begins a round of a writer, and returns how many bytes of large messages are overdue. A send or a pause can take turns of a busy
+    /// thread pool. The next round makes up for that time, at the rate of one small chunk for each longest pause.
+    /// </summary>
+    /// <param name="begunAt">When the writer's previous round began; null if the writer has had no chunks to send since.</param>
+    public int BeginRound(ref long? begunAt)
+    {
+        var now = time.GetTimestamp();
+        var pauses = time.GetElapsedTime(begunAt ?? now, now).Ticks / TransportLimits.LongestRest.Ticks;
+        begunAt = now;
+        return (int)Math.Min(pauses * TransportLimits.BusyChunkBytes, TransportLimits.TurnBytes);
+    }
+
     /// <summary>Records that a batch arrived on a data channel, and ends the pauses that have lasted long enough.</summary>
     public void NoteSmall(long now)
     {

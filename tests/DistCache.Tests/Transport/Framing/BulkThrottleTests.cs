@@ -118,6 +118,38 @@ internal sealed class BulkThrottleTests
         await running.WaitAsync(TestNode.Patience);
     }
 
+    [TestCase(1, 0, 72)]
+    [TestCase(1, 80, 5)]
+    [TestCase(40, 80, 5)]
+    [TestCase(1, 60_000, 4)]
+    public async Task LongMessages_WhoseFlushesAreSlow_GoInFewRoundsOfBoundedSize(int count, int flushMilliseconds, int expectedRounds)
+    {
+        var writer = new BatchWriter(PeerChannel.Bulk, new HybridClock(_time), PeerFeatures.Batches, _pace);
+        var value = new byte[((9 << 20) / count) - 100];
+        for (var id = 1u; id <= count; id++)
+        {
+            writer.Append(id, TestNode.Hit(value));
+        }
+
+        writer.Close(finishLong: true);
+        var batches = new SentBatches();
+        List<long> rounds = [];
+        await writer.RunAsync(SendAsync).WaitAsync(TestNode.Patience);
+
+        Assert.That(rounds, Has.Count.EqualTo(expectedRounds).And.All.AtMost(TransportLimits.TurnBytes));
+        Assert.That(batches.Assemble(), Has.Count.EqualTo(count));
+
+        async Task SendAsync(Batch batch, bool isFollowed)
+        {
+            await batches.SendAsync(batch, isFollowed);
+            if (!isFollowed)
+            {
+                rounds.Add(batches.Length - rounds.Sum());
+                _time.Advance(TimeSpan.FromMilliseconds(flushMilliseconds));
+            }
+        }
+    }
+
     /// <summary>A request and a reply.</summary>
     private void NoteSmall()
     {
