@@ -82,6 +82,13 @@ internal sealed class NodeProcess : IAsyncDisposable
 
     public Task FixPoolAsync() => AskAsync(Command.FixPool, []);
 
+    public Task KeepBusyAsync() => AskAsync(Command.KeepBusy, []);
+
+    public Task SetPatternAsync(string[] keys, int valueBytes) => AskAsync(Command.SetPattern, keys, $"{valueBytes}");
+
+    public async Task<string?[]> FindWithoutPatternAsync(string[] keys, int valueBytes) =>
+        (await AskAsync(Command.CheckPattern, keys, $"{valueBytes}")).Values!;
+
     public Task SetAsync(string key, string value, TimeSpan? sliding = null) => AskAsync(Command.Set, [key], value, sliding);
 
     /// <summary>The same value for all keys.</summary>

@@ -80,6 +80,15 @@ internal sealed record Command(long Id, string Verb, string[] Keys, string? Valu
     /// stays blocked for the command's time after that.
     /// </summary>
     public const string GetStarved = "get starved";
+
+    /// <summary>Makes each work item of a fixed pool wait about 80 ms, until the process ends.</summary>
+    public const string KeepBusy = "keep busy";
+
+    /// <summary>Sets all keys at once to a pattern of as many bytes as the value says.</summary>
+    public const string SetPattern = "set pattern";
+
+    /// <summary>Gets all keys at once, and replies with the keys that do not have that pattern.</summary>
+    public const string CheckPattern = "check pattern";
 }
 
 /// <summary>A line of JSON on a node's standard output: a reply, or, with id 0, that it is ready, or was starved.</summary>

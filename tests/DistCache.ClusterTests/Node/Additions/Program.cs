@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
@@ -48,7 +49,8 @@ internal static class Program
             );
             var coordination = new CoordinationCommands(services, changes);
             var messages = new MessageCommands(services.GetRequiredService<DistCacheCluster>(), coordination.DoAsync);
-            await NodeHost.RunAsync(host, new HybridCommands(services.GetRequiredService<HybridCache>(), messages.DoAsync).DoAsync);
+            var busy = new BusyCommands(services.GetRequiredService<IDistributedCache>(), messages.DoAsync);
+            await NodeHost.RunAsync(host, new HybridCommands(services.GetRequiredService<HybridCache>(), busy.DoAsync).DoAsync);
             return 0;
         }
         catch (Exception e) when (e is OptionsValidationException or IOException)

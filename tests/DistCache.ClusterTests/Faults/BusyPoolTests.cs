@@ -1,0 +1,45 @@
+namespace DistCache.ClusterTests;
+
+/// <summary>
+/// Work items wait 80 ms in the thread pool of one of two nodes. Each entry has one copy, so nobody can go on without that node. A burst is
+/// so large that its calls run out of time if a turn of the pool moves only one buffer, frame or chunk.
+/// </summary>
+[Category("Processes")]
+internal sealed class BusyPoolTests : ClusterTest
+{
+    [Test]
+    public Task Burst_OfPagesFromAndToABusyNode_FailsNoCall([Values] bool isLean, [Values] bool isStrict) =>
+        MoveBurstsAsync(count: 800, valueBytes: 20_000, isLean, isStrict);
+
+    /// <summary>These values use the bulk channel, which has only one carrier.</summary>
+    [Test]
+    public Task Burst_OfChunkedValuesFromAndToABusyNode_FailsNoCall() =>
+        MoveBurstsAsync(count: 40, valueBytes: 1_000_000, isLean: true, isStrict: false);
+
+    private async Task MoveBurstsAsync(int count, int valueBytes, bool isLean, bool isStrict)
+    {
+        string[] strict = ["--DistCache:Strict=true", "--DistCache:Secret=LXEWQrcmsEQBYnyp+6wy9chTD7GQPMTbAiWHF5IaSIE="];
+        var cluster = NewCluster(
+            2,
+            NodeHost.ConsoleRole,
+            [
+                "--DistCache:Replication:Timeout=00:00:20",
+                "--DistCache:Replication:ReplicaCount=0",
+                "--DistCache:Cluster:Profile=Lan",
+                $"--DistCache:Cluster:LeanCarrier={isLean}",
+                .. isStrict ? strict : [],
+            ]
+        );
+        await cluster.StartAllAsync();
+        var (busy, idle) = (cluster[0], cluster[1]);
+        string[] keys = [.. Enumerable.Range(0, count).Select(static i => $"burst:{i}")];
+        await busy.FixPoolAsync();
+        await busy.KeepBusyAsync();
+
+        await idle.SetPatternAsync(keys, valueBytes);
+        Assert.That(await busy.FindWithoutPatternAsync(keys, valueBytes), Is.Empty, "the busy node receives");
+
+        await busy.SetPatternAsync(keys, valueBytes + 1);
+        Assert.That(await idle.FindWithoutPatternAsync(keys, valueBytes + 1), Is.Empty, "the busy node sends");
+    }
+}
