@@ -13,8 +13,13 @@ namespace DistCache.Transport;
 /// </summary>
 /// <param name="time">The clock.</param>
 /// <param name="isServing">False for a node that joins or leaves. Such a node sends at full speed, so that it hands over in time.</param>
-internal sealed class BulkThrottle(TimeProvider time, Func<bool>? isServing = null)
+/// <param name="measureTurn">Stands in for <see cref="PoolTurn"/> in tests.</param>
+internal sealed class BulkThrottle(TimeProvider time, Func<bool>? isServing = null, Func<TimeSpan>? measureTurn = null)
 {
+    /// <summary>A flush and a pause take at most so many turns of the thread pool. The rest of a round's time is due to the link.</summary>
+    private const int TurnsOfRound = 4;
+
+    private readonly Func<TimeSpan> _measureTurn = measureTurn ?? new PoolTurn(time).Measure;
     private readonly Lock _lock = new();
     private readonly List<Rest> _resting = [];
     private long _lastAt = time.GetTimestamp() - time.TimestampFrequency;
@@ -28,13 +33,15 @@ internal sealed class BulkThrottle(TimeProvider time, Func<bool>? isServing = nu
 
     /// <summary>
     /// Begins a round of a writer, and returns how many bytes of large messages are overdue. A send or a pause can take turns of a busy
-    /// thread pool. The next round makes up for that time, at the rate of one small chunk for each longest pause.
+    /// thread pool. The next round makes up for that time, at the rate of one small chunk for each longest pause. It does not make up
+    /// for a slow link, on which a large round would only keep short messages waiting.
     /// </summary>
     /// <param name="begunAt">When the writer's previous round began; null if the writer has had no chunks to send since.</param>
     public int BeginRound(ref long? begunAt)
     {
         var now = time.GetTimestamp();
-        var pauses = time.GetElapsedTime(begunAt ?? now, now).Ticks / TransportLimits.LongestRest.Ticks;
+        var lostTicks = Math.Min(time.GetElapsedTime(begunAt ?? now, now).Ticks, TurnsOfRound * _measureTurn().Ticks);
+        var pauses = lostTicks / TransportLimits.LongestRest.Ticks;
         begunAt = now;
         return (int)Math.Min(pauses * TransportLimits.BusyChunkBytes, TransportLimits.TurnBytes);
     }

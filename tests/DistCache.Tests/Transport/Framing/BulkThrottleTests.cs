@@ -118,12 +118,19 @@ internal sealed class BulkThrottleTests
         await running.WaitAsync(TestNode.Patience);
     }
 
-    [TestCase(1, 0, 72)]
-    [TestCase(1, 80, 5)]
-    [TestCase(40, 80, 5)]
-    [TestCase(1, 60_000, 4)]
-    public async Task LongMessages_WhoseFlushesAreSlow_GoInFewRoundsOfBoundedSize(int count, int flushMilliseconds, int expectedRounds)
+    [TestCase(1, 0, 0, 72)]
+    [TestCase(1, 80, 0, 72)]
+    [TestCase(1, 80, 80, 5)]
+    [TestCase(40, 80, 20, 5)]
+    [TestCase(1, 60_000, 60_000, 4)]
+    public async Task LongMessages_WhoseFlushesAreSlow_GoInFewBoundedRoundsOnlyIfThePoolIsTheCause(
+        int count,
+        int flushMilliseconds,
+        int turnMilliseconds,
+        int expectedRounds
+    )
     {
+        _pace = new BulkThrottle(_time, measureTurn: () => TimeSpan.FromMilliseconds(turnMilliseconds));
         var writer = new BatchWriter(PeerChannel.Bulk, new HybridClock(_time), PeerFeatures.Batches, _pace);
         var value = new byte[((9 << 20) / count) - 100];
         for (var id = 1u; id <= count; id++)
