@@ -159,17 +159,12 @@ internal sealed class LoginChanges(
 
         // If the latest ticket may be another person's, only a sign-in as that very person shares it.
         var isForeign = latest.UserId == request.SeenUserId && TicketItems.HasOtherPerson(changes.Seen, current);
-        if (isForeign && !request.MayBeOtherPerson)
+        if (isForeign && (changes.IsRenewal || !request.MayBeOtherPerson))
         {
             return Step.Yield;
         }
 
-        if (
-            isForeign
-            && !latest.IsEnded
-            && PersonMarks.AreEqual(current, changes.Wanted)
-            && !new TicketChanges(current, changes.Wanted).ChangesClaims
-        )
+        if (isForeign && !latest.IsEnded && PersonMarks.AreAllClaimsEqual(current, changes.Wanted))
         {
             return Step.Join;
         }
@@ -244,8 +239,8 @@ internal sealed class LoginChanges(
 
         /// <summary>Equal ids do not prove the same person. An application that has not looked at a ticket is not updating it.</summary>
         public bool MayBeOtherPerson { get; } =
-            Changes.IsRenewal
-                ? PersonMarks.IsAnyReplaced(Changes.Seen, Changes.Wanted)
-                : !PersonMarks.AreEqual(Changes.Seen, Changes.Wanted) || (IsAccepted is null && Changes.ChangesClaims);
+            Changes.IsRenewal ? PersonMarks.IsTenantReplaced(Changes.Seen, Changes.Wanted)
+            : IsAccepted is null ? !PersonMarks.AreAllClaimsEqual(Changes.Seen, Changes.Wanted)
+            : !PersonMarks.AreEqual(Changes.Seen, Changes.Wanted);
     }
 }

@@ -10,30 +10,36 @@ namespace DistCache.Web;
 internal static class PersonMarks
 {
     private static readonly string[] IdNames = ["nameidentifier", "sub"];
-    private static readonly string[] Names =
+    private static readonly string[] UserNames =
     [
         .. IdNames,
         "name",
+        "username",
+        "preferred_username",
         "email",
         "emailaddress",
         "upn",
         "oid",
-        "tid",
-        "iss",
-        "idp",
-        "org",
-        "org_id",
-        "orgid",
     ];
-    private static readonly string[] PartsOfNames = ["tenant", "organization", "organisation", "company", "realm", "username"];
+    private static readonly string[] TenantNames = ["tid", "iss", "idp", "org", "org_id", "orgid"];
+    private static readonly string[] PartsOfTenantNames = ["tenant", "organization", "organisation", "company", "realm"];
+
+    /// <summary>The claims of OpenID Connect that describe one token, and so differ between two logins of one person.</summary>
+    private static readonly string[] TokenNames =
+        "auth_time authenticationinstant iat exp nbf jti nonce at_hash c_hash s_hash sid session_state uti aio rh".Split(' ');
 
     public static bool AreEqual(AuthenticationTicket first, AuthenticationTicket second) => Of(first).SetEquals(Of(second));
 
-    /// <summary>Unlike a new sign-in, a renewal may add or drop a mark, as a transformation of claims does.</summary>
-    public static bool IsAnyReplaced(AuthenticationTicket before, AuthenticationTicket now)
+    /// <summary>The stricter test, for where nothing else says that two tickets have the same person.</summary>
+    public static bool AreAllClaimsEqual(AuthenticationTicket first, AuthenticationTicket second) =>
+        AreEqual(first, second)
+        && new TicketChanges(first, second).ChangedTypes().All(static type => TokenNames.Contains(LastPartOf(type)));
+
+    /// <summary>The test for a renewal, with which a validator may bring a new name, and a transformation of claims a new mark.</summary>
+    public static bool IsTenantReplaced(AuthenticationTicket before, AuthenticationTicket now)
     {
         var (earlier, later) = (Of(before), Of(now));
-        return earlier.Except(later).IntersectBy(later.Except(earlier).Select(static mark => mark.Name), static mark => mark.Name).Any();
+        return earlier.Except(later).Any(old => NamesTenant(old.Name) && later.Except(earlier).Any(mark => mark.Name == old.Name));
     }
 
     private static HashSet<(string Name, string? Value, string? Issuer)> Of(AuthenticationTicket ticket) =>
@@ -48,11 +54,14 @@ internal static class PersonMarks
 
     private static string? IssuerOfId(Claim claim) => IdNames.Contains(LastPartOf(claim.Type)) ? claim.Issuer : null;
 
-    private static bool IsMark(string name)
+    private static bool IsMark(string name) => UserNames.Contains(LastPartOf(name)) || NamesTenant(name);
+
+    private static bool NamesTenant(string name)
     {
         // The type of a claim is often a URL, whose host says nothing about the claim.
         var path = name.Split('/', 4) is [_, "", _, var rest] ? rest : name;
-        return Names.Contains(LastPartOf(path)) || PartsOfNames.Any(part => path.Contains(part, StringComparison.OrdinalIgnoreCase));
+        return TenantNames.Contains(LastPartOf(path))
+            || PartsOfTenantNames.Any(part => path.Contains(part, StringComparison.OrdinalIgnoreCase));
     }
 
     private static string LastPartOf(string name) => name[(name.LastIndexOfAny(['/', ':']) + 1)..].ToLowerInvariant();

@@ -31,6 +31,14 @@ internal sealed class TicketChanges(AuthenticationTicket seen, AuthenticationTic
         }
     }
 
+    /// <summary>The types of the claims that were added or removed.</summary>
+    public HashSet<string> ChangedTypes()
+    {
+        var changed = ClaimsOf(seen.Principal);
+        changed.SymmetricExceptWith(ClaimsOf(wanted.Principal));
+        return [.. changed.Select(static claim => claim.Type)];
+    }
+
     /// <summary>Whether no other request has changed the ticket.</summary>
     public bool IsBasedOn(AuthenticationTicket latest) => AreEqual(seen, latest);
 
@@ -43,13 +51,6 @@ internal sealed class TicketChanges(AuthenticationTicket seen, AuthenticationTic
 
     private static HashSet<(string Type, string Value)> ClaimsOf(ClaimsPrincipal principal) =>
         [.. principal.Claims.Select(static claim => (claim.Type, claim.Value))];
-
-    private HashSet<string> ChangedTypes()
-    {
-        var changed = ClaimsOf(seen.Principal);
-        changed.SymmetricExceptWith(ClaimsOf(wanted.Principal));
-        return [.. changed.Select(static claim => claim.Type)];
-    }
 
     private ClaimsPrincipal MergeClaims(ClaimsPrincipal latest)
     {

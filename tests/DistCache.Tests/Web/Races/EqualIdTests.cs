@@ -11,7 +11,7 @@ internal sealed class EqualIdTests
 {
     private static readonly TimeSpan Grace = TimeSpan.FromSeconds(30);
     private static readonly string[] Marks = ["TenantId", "https://shop.test/tenant/id", "tid", "name", "email", "@company", "issuer"];
-    private static readonly string[] Uses = ["me", "again", "claim late", "claim amr", "refresh stolen"];
+    private static readonly string[] Uses = ["me", "again", "claim late", "claim amr", "refresh stolen", "switch tid blue"];
 
     private SteppedSite _site = null!;
     private string? _rejected;
@@ -60,11 +60,7 @@ internal sealed class EqualIdTests
     [Test]
     public async Task Cookie_ThatNoValidatorHasSeen_DoesNotGetOtherClaims([Values("again", "claim amr", "refresh stolen")] string use)
     {
-        await using var site = new SteppedSite(isPlain: false, hasSessions: false, static services =>
-            services
-                .AddAuthentication(static options => (options.DefaultScheme, options.DefaultAuthenticateScheme) = ("Cookies", "Other"))
-                .AddCookie("Other")
-        );
+        await using var site = CreateSiteWithOtherDefault();
         var (_, red) = await site.RunAsync(Jar.Empty, "login 1 shop=red");
         var (_, blue) = await site.RunAsync(red, "login 1 shop=blue");
         var (_, repeated) = await site.RunAsync(red, "login 1 shop=blue");
@@ -86,6 +82,33 @@ internal sealed class EqualIdTests
         var (_, blue) = await _site.RunAsync(red, "switch tid blue");
 
         Assert.That((await UserAsync(red), await UserAsync(blue)), Is.EqualTo(("sub=1 tid=red red", "sub=1 tid=blue red")));
+    }
+
+    [Test]
+    public async Task RepeatedLogin_ThatDiffersOnlyInItsToken_SurvivesALostResponse()
+    {
+        await using var site = CreateSiteWithOtherDefault();
+        var (_, browser) = await site.RunAsync(Jar.Empty, "login 1 auth_time=old");
+        await site.RunAsync(browser, "login 1 auth_time=new");
+
+        (_, browser) = await site.RunAsync(browser, "token Cookies");
+
+        site.Clock.Now += Grace;
+        Assert.That((await site.RunAsync(browser, "token Cookies")).Seen, Is.EqualTo("new"));
+    }
+
+    [Test]
+    public async Task Renewal_WithANewName_KeepsTheKeyAndAConcurrentToken()
+    {
+        var (_, first) = await _site.RunAsync(Jar.Empty, "login 1 name=Ann");
+        var renaming = await _site.StartAsync(first, "switch name Anna");
+        await _site.RunAsync(first, "refresh new");
+
+        await renaming.ActAsync();
+        await renaming.RespondAsync();
+
+        _site.Clock.Now += Grace;
+        Assert.That(await UserAsync(first), Is.EqualTo("name=Anna sub=1 new"));
     }
 
     [Test]
@@ -117,6 +140,14 @@ internal sealed class EqualIdTests
         _site.Clock.Now += Grace;
         Assert.That((late.Seen, await UserAsync(late.ApplyTo(browser))), Is.EqualTo((expected, $"{type}=new sub=1 new")));
     }
+
+    /// <summary>Its sign-ins come before any look at their cookie, as the callback of OpenID Connect does.</summary>
+    private static SteppedSite CreateSiteWithOtherDefault() =>
+        new(isPlain: false, hasSessions: false, static services =>
+            services
+                .AddAuthentication(static options => (options.DefaultScheme, options.DefaultAuthenticateScheme) = ("Cookies", "Other"))
+                .AddCookie("Other")
+        );
 
     private async Task ValidateAsync(CookieValidatePrincipalContext context)
     {
