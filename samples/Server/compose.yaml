@@ -12,8 +12,6 @@ x-server: &server
     DistCache__Strict: "true"
     DistCache__Cluster__Name: shop
     DistCache__Cluster__Seeds: cache1:7600,cache2:7600,cache3:7600
-    # Lets locks recover when killed containers return at new addresses.
-    DistCache__Cluster__TrustDnsSeeds: "true"
     DistCache__Cluster__JoinTimeout: 30s
     DistCache__Persistence__Folder: /data
     DistCache__Cluster__SharedSecret: ${CACHE_SECRET:?set CACHE_SECRET in .env}
