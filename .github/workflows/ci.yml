@@ -17,23 +17,29 @@ concurrency:
 env:
   DOTNET_NOLOGO: "true"
   DOTNET_CLI_TELEMETRY_OPTOUT: "true"
+  # Each job installs this SDK in a folder of its own. That hides the runner's later SDKs, which global.json would prefer.
+  SDK_VERSION: 10.0.401
 
 jobs:
-  all-tiers:
-    name: All tiers (Linux)
-    runs-on: ubuntu-latest
+  short-run:
+    name: Short run (Linux)
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade tests build earlier releases from their commits.
+          # The upgrade tests build the previous release from its commit.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-dotnet@v5
         with:
-          dotnet-version: 10.0.x
-      # Only root can make the network namespaces in which tests cut links.
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/run
+          dotnet-version: ${{ env.SDK_VERSION }}
+        env:
+          DOTNET_INSTALL_DIR: ${{ runner.temp }}/dotnet
+      # Only root can make the network namespaces in which tests cut links. sudo drops all variables that are not named, and resets PATH.
+      - run: >-
+          sudo --preserve-env=CI,GITHUB_ACTIONS,DOTNET_ROOT,DOTNET_NOLOGO,DOTNET_CLI_TELEMETRY_OPTOUT
+          env "PATH=$PATH" .ci/run
 
   quick-tier:
     name: Quick tier and TLS (${{ matrix.os }})
@@ -42,14 +48,16 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        os: [windows-latest, macos-latest]
+        os: [windows-2025, macos-15]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-dotnet@v5
         with:
-          dotnet-version: 10.0.x
+          dotnet-version: ${{ env.SDK_VERSION }}
+        env:
+          DOTNET_INSTALL_DIR: ${{ runner.temp }}/dotnet
       - run: dotnet build -c Release
         id: build
       - run: dotnet test -c Release --no-build
