@@ -3,6 +3,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Releases 0.1 and 0.2 would give a client slots, so they are never members beside one. Release 0.3 knows clients.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Category("Extended")]
 [Parallelizable]
 internal sealed class MixedClientTests : ClusterTest
 {
@@ -72,7 +73,7 @@ internal sealed class MixedClientTests : ClusterTest
     [Test]
     public async Task Client_ThatWasPausedDuringARollBack_DoesNotReturn()
     {
-        var cluster = NewCluster(3, NodeHost.ConsoleRole, PatientCalls);
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, PatientCalls, MixedClusters.FastProfile);
         await cluster.StartAsync(0);
         await cluster.StartAsync(2, null, Client);
         await cluster.WaitUntilAgreedAsync(areAllOwners: false);

@@ -23,16 +23,17 @@ internal sealed class MixedDnsSplitTests : ClusterTest, IDisposable
 
     public void Dispose() => _folder.Delete(recursive: true);
 
-    [Test]
-    public async Task ServerOfRelease05_CutOffAfterAnotherWasUpgraded_BeginsNoSecondLineage()
+    [TestCaseSource(typeof(Releases), nameof(Releases.Only), new object[] { "0.5" })]
+    public async Task ServerOfRelease05_CutOffAfterAnotherWasUpgraded_BeginsNoSecondLineage(string release)
     {
         SwitchedNetwork.Require();
-        var released = await ReleasedNode.GetProgramAsync("0.5");
+        var released = await ReleasedNode.GetProgramAsync(release);
         var network = new SwitchedNetwork(3);
         var cluster = NewCluster(
             network,
             3,
             PatientCalls,
+            MixedClusters.FastProfile,
             "--DistCache:Strict=true",
             $"--DistCache:Cluster:SharedSecret={DistCacheSecrets.Create()}"
         );

@@ -10,6 +10,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Two instances in this process compare their Data Protection keys, while the third member runs an earlier release.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Category("Extended")]
 [Parallelizable]
 internal sealed class MixedKeyComparisonTests : ClusterTest
 {

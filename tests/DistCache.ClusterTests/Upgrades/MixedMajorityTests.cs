@@ -1,20 +1,23 @@
 namespace DistCache.ClusterTests;
 
-/// <summary>Strict nodes of release 0.4 and of this build share their encryption and their voters.</summary>
+/// <summary>Strict nodes of an earlier release and of this build share their encryption and their voters.</summary>
 [Platform(Unix)]
+[TestFixtureSource(nameof(Fixtures))]
 [Category("Processes")]
 [Parallelizable]
-internal sealed class MixedMajorityTests : ClusterTest
+internal sealed class MixedMajorityTests(string release) : ClusterTest
 {
     private const int Nodes = 3;
 
     private static readonly TimeSpan Lease = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan LongWait = TimeSpan.FromSeconds(50);
 
+    private static IEnumerable<TestFixtureData> Fixtures => Releases.FixturesSince("0.4");
+
     [Test]
     public async Task LocksAndSingletons_ThroughARollingUpgradeAndBack_HaveOneHolder()
     {
-        var (cluster, released) = (NewStrictCluster(), await ReleasedNode.GetProgramAsync("0.4"));
+        var (cluster, released) = (NewStrictCluster(), await ReleasedNode.GetProgramAsync(release));
         await cluster.StartAllAsync(released);
         List<NodeProcess> processes = [.. cluster.Running.Select(index => cluster[index])];
         await cluster.WaitUntilSafeAsync();
@@ -50,7 +53,7 @@ internal sealed class MixedMajorityTests : ClusterTest
     [Test]
     public async Task Majority_OfOneVoterOfEachRelease_GrantsLocksAfterACrash([Values] bool isCrashedOld)
     {
-        var (cluster, released) = (NewStrictCluster(), await ReleasedNode.GetProgramAsync("0.4"));
+        var (cluster, released) = (NewStrictCluster(MixedClusters.FastProfile), await ReleasedNode.GetProgramAsync(release));
         await Task.WhenAll(cluster.StartAsync(0, released), cluster.StartAsync(1), cluster.StartAsync(2, isCrashedOld ? released : null));
         await cluster.WaitUntilAgreedAsync();
         await cluster.WaitUntilSafeAsync();
@@ -69,13 +72,16 @@ internal sealed class MixedMajorityTests : ClusterTest
     private static Term[] TermsOf(IEnumerable<NodeProcess> processes) =>
         [.. processes.SelectMany(static process => TermReporter.ReadTerms(process.Errors)).OrderBy(static term => term.BeganAt)];
 
-    private Cluster NewStrictCluster() =>
+    private Cluster NewStrictCluster(params string[] settings) =>
         NewCluster(
             Nodes,
             NodeHost.ConsoleRole,
-            PatientCalls,
-            "--DistCache:Strict=true",
-            $"--DistCache:Secret={DistCacheSecrets.Create()}",
-            $"--{TermReporter.Lease}=00:00:10"
+            [
+                PatientCalls,
+                "--DistCache:Strict=true",
+                $"--DistCache:Secret={DistCacheSecrets.Create()}",
+                $"--{TermReporter.Lease}=00:00:10",
+                .. settings,
+            ]
         );
 }

@@ -3,13 +3,14 @@ namespace DistCache.ClusterTests;
 /// <summary>Messages and the backplane for SignalR while the first of three nodes runs an earlier release.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Category("Extended")]
 [Parallelizable]
 internal sealed class MixedMessageTests : ClusterTest
 {
     private const int Old = 0;
 
     /// <summary>Messages above 64 KiB travel on another connection than small ones, which could therefore overtake them.</summary>
-    private static readonly int[] Sizes = [2_000_000, 16, 64 * 1024, 100, (64 * 1024) + 1, 0, 300_000, 16, 60_000, 60_000, 1_000];
+    internal static readonly int[] Sizes = [2_000_000, 16, 64 * 1024, 100, (64 * 1024) + 1, 0, 300_000, 16, 60_000, 60_000, 1_000];
 
     [Test]
     public async Task PublishedMessages_OfMixedSizes_FlowInOrderToAndFromAnOldNode([Values("0.2", "0.3")] string release)

@@ -6,8 +6,8 @@ internal sealed class MixedRedisTests : ServerTest
 {
     private const int Keys = 12;
 
-    [Test]
-    public async Task Ports_OfBothReleases_ShareLargeCollectionsAndMessages([Values("0.2", "0.3", "0.4")] string release)
+    [TestCaseSource(typeof(Releases), nameof(Releases.Since), new object[] { "0.2" })]
+    public async Task Ports_OfBothReleases_ShareLargeCollectionsAndMessages(string release)
     {
         var (server, old, oldPort) = await StartBothAsync(release);
         await using var _ = old;
@@ -50,14 +50,14 @@ internal sealed class MixedRedisTests : ServerTest
     }
 
     /// <summary>Each script reads and writes two slots, so without a common lock the scripts of the two ports would fail halfway.</summary>
-    [Test]
-    public async Task Scripts_ThroughBothReleases_TakeTurns()
+    [TestCaseSource(typeof(Releases), nameof(Releases.Since), new object[] { "0.4" })]
+    public async Task Scripts_ThroughBothReleases_TakeTurns(string release)
     {
         const int Rounds = 60;
         const string Transfer =
             "EVAL \"for i = 1, 2 do redis.call('set', KEYS[i], (redis.call('get', KEYS[i]) or 0) + 1) end return 1\" 2 left right";
         const string Compare = "EVAL \"return redis.call('get', KEYS[1]) == redis.call('get', KEYS[2])\" 2 left right";
-        var (server, old, oldPort) = await StartBothAsync("0.4");
+        var (server, old, oldPort) = await StartBothAsync(release);
         await using var _ = old;
         string[] commands = [.. Enumerable.Repeat<string[]>([Transfer, Compare], Rounds).SelectMany(static pair => pair)];
 

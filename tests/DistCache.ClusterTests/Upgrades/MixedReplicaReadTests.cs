@@ -13,10 +13,10 @@ internal sealed class MixedReplicaReadTests : ClusterTest
 {
     private const int Rounds = 300;
 
-    [Test]
-    public async Task ReplicaReads_AreOffBesideAnEarlierReleaseOrAHastyWriter_AndBeginWhenItIsReplaced(
-        [Values("0.1", "0.2", "WriteAck.Primary")] string other
-    )
+    [TestCase("0.1", Category = "Extended")]
+    [TestCase("0.2", Category = "Extended")]
+    [TestCase("WriteAck.Primary")]
+    public async Task ReplicaReads_AreOffBesideAnEarlierReleaseOrAHastyWriter_AndBeginWhenItIsReplaced(string other)
     {
         var cluster = NewCluster(3, NodeHost.ConsoleRole, PatientCalls);
         await (
@@ -35,6 +35,7 @@ internal sealed class MixedReplicaReadTests : ClusterTest
     }
 
     [Test]
+    [Category("Extended")]
     public async Task ReplicaReads_UnderAPrimaryOfRelease03_AreOn()
     {
         var (cluster, old) = (NewCluster(3, NodeHost.ConsoleRole, PatientCalls), await ReleasedNode.GetProgramAsync("0.3"));

@@ -2,9 +2,10 @@ using System.Diagnostics.CodeAnalysis;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>Visitors of a web application whose instances run release 0.4 and today's release.</summary>
+/// <summary>Visitors of a web application whose instances run an earlier release and today's release.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class MixedVisitorTests : ClusterTest
 {
     private const int Old = 0;
@@ -21,11 +22,11 @@ internal sealed class MixedVisitorTests : ClusterTest
     [OneTimeTearDown]
     public void DisposeClient() => _client.Dispose();
 
-    [Test]
-    public async Task SessionsAndSignIns_InARollingUpgrade_WorkOnBothReleasesAndAfterwards()
+    [TestCaseSource(typeof(Releases), nameof(Releases.Since), new object[] { "0.4" })]
+    public async Task SessionsAndSignIns_InARollingUpgrade_WorkOnBothReleasesAndAfterwards(string release)
     {
         _cluster = NewCluster(2, FarmNode.Role, PatientCalls);
-        await _cluster.StartAsync(Old, await ReleasedNode.GetProgramAsync("0.4"));
+        await _cluster.StartAsync(Old, await ReleasedNode.GetProgramAsync(release));
         await _cluster.StartAsync(New);
         await _cluster.WaitUntilAgreedAsync();
         await _cluster.WaitUntilSafeAsync();

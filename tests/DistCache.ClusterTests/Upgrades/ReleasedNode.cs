@@ -7,7 +7,8 @@ namespace DistCache.ClusterTests;
 
 /// <summary>
 /// The node program of these tests with the library as it was released. The library's sources come from the repository's own history. The
-/// program is today's files at the top of the <c>Node</c> folder, which therefore use the API of release 0.1 only.
+/// program is today's files at the top of the <c>Node</c> folder, which therefore use the API of release 0.1 only. Later releases
+/// also get files of <c>Node/Additions</c>, and the previous release gets <c>Node/Features</c>.
 /// </summary>
 internal static class ReleasedNode
 {
@@ -24,6 +25,14 @@ internal static class ReleasedNode
 
         """;
 
+    private const string FeatureHost = "var host = args[0] == FeatureNode.Role ? FeatureNode.Build(args[1..]) : ";
+
+    private const string FeatureReferences = """
+        <ProjectReference Include="../src/*/DistCache.DistributedLock.csproj;../src/*/DistCache.FusionCache.csproj" />
+        <ProjectReference Include="../src/*/DistCache.SignalR.csproj" />
+        <PackageReference Include="ZiggyCreatures.FusionCache.Serialization.SystemTextJson" />
+        """;
+
     private const string ProjectText = """
         <Project Sdk="Microsoft.NET.Sdk">
           <PropertyGroup>
@@ -37,15 +46,6 @@ internal static class ReleasedNode
           </ItemGroup>
         </Project>
         """;
-
-    private static readonly Dictionary<string, string> Commits = new()
-    {
-        ["0.1"] = "05dc9016b98a81305819d34c17690cdd1530c147",
-        ["0.2"] = "2fe90b5fb84364a6a53da0606544dc0c39531487",
-        ["0.3"] = "f6fb8c2029133b1d822c9ecef859e88fa5113931",
-        ["0.4"] = "75b3ad72b0526583f0039e546fe9d338e607a079",
-        ["0.5"] = "8916d3c21e5936f40f3fbe24eb606cb828307834",
-    };
 
     private static readonly ConcurrentDictionary<string, Lazy<Task<string>>> Builds = new();
 
@@ -61,7 +61,7 @@ internal static class ReleasedNode
 
     private static async Task<string> FindOrBuildAsync(string release)
     {
-        var (commit, files) = (Commits[release], ReadFiles(release));
+        var (commit, files) = (Releases.CommitOf(release), ReadFiles(release));
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\0', [commit, .. files.Values])));
         var folder = Path.Combine(Tests, "obj", "released", $"{release}-{Convert.ToHexStringLower(hash)[..16]}");
         if (!Directory.Exists(folder))
@@ -88,7 +88,7 @@ internal static class ReleasedNode
                 [.. of02, nameof(CoordinationCommands), nameof(TermReporter)]
             ),
         };
-        if (release is "0.4" or "0.5")
+        if (Releases.IsAtLeast(release, "0.4"))
         {
             node = (node.Program.Replace("var host = ", $"{FarmProgram}var host = "), [.. node.Additions, nameof(VisitorNode)]);
         }
@@ -100,9 +100,18 @@ internal static class ReleasedNode
             .. node.Additions.Select(static name => Path.Combine(Tests, "Node", "Additions", $"{name}.cs")),
         ];
 
+        var project = ProjectText;
+        if (release == Releases.Previous)
+        {
+            paths.AddRange(Directory.GetFiles(Path.Combine(Tests, "Node", "Features"), "*.cs"));
+            paths.Add(Path.Combine(Tests, "Node", "Additions", $"{nameof(FarmHub)}.cs"));
+            node.Program = node.Program.Replace("var host = ", FeatureHost);
+            project = project.Replace("</ItemGroup>", $"{FeatureReferences}</ItemGroup>");
+        }
+
         return new(paths.ToDictionary(static path => Path.GetFileName(path), File.ReadAllText), StringComparer.Ordinal)
         {
-            [$"{Name}.csproj"] = ProjectText,
+            [$"{Name}.csproj"] = project,
             ["Program.cs"] = node.Program,
         };
     }
@@ -124,7 +133,8 @@ internal static class ReleasedNode
             });
             var cache = host.Services.GetRequiredService<Microsoft.Extensions.Caching.Hybrid.HybridCache>();
             var cluster = host.Services.GetRequiredService<DistCacheCluster>();
-            var changes = new ChangeCommands(host.Services.GetRequiredService<IDistCache>(), cluster, null);
+            var items = host.Services.GetService<SourcedCache<string, string>>();
+            var changes = new ChangeCommands(host.Services.GetRequiredService<IDistCache>(), cluster, items);
             await NodeHost.RunAsync(host, new HybridCommands(cache, new MessageCommands(cluster, {{commands}}.DoAsync).DoAsync).DoAsync);
             """;
 

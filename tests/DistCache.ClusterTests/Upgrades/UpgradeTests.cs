@@ -9,10 +9,7 @@ namespace DistCache.ClusterTests;
 /// </code>
 /// </summary>
 [Platform(Unix)]
-[TestFixture("0.1")]
-[TestFixture("0.2")]
-[TestFixture("0.3")]
-[TestFixture("0.4")]
+[TestFixtureSource(nameof(Fixtures))]
 [Category("Processes")]
 [Parallelizable]
 internal sealed class UpgradeTests(string release) : ClusterTest
@@ -28,6 +25,8 @@ internal sealed class UpgradeTests(string release) : ClusterTest
     private static readonly TimeSpan Sliding = TimeSpan.FromSeconds(3);
 
     private string _released = null!;
+
+    private static IEnumerable<TestFixtureData> Fixtures => Releases.FixturesSince("0.1");
 
     /// <summary>Release 0.1 knows no atomic operations, locks or removals by prefix.</summary>
     private bool KnowsChanges => release != "0.1";

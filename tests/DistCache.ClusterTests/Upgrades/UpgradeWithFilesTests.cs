@@ -9,6 +9,7 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
     private const int FilesSetAside = 802;
 
     [Test]
+    [Category("Extended")]
     public async Task FilesOfARelease_UnderNodesThatStartOneAfterAnother_AreLoadedWhole([Values("0.2", "0.3")] string release)
     {
         var cluster = NewSavedCluster(3);
@@ -24,31 +25,14 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
         await AssertHoldsAsync(cluster, contents);
     }
 
-    [Test]
-    public async Task RollBack_ToAReleaseAndForwardAgain_KeepsEverything(
-        [Values("0.2", "0.3", "0.4")] string release,
-        [Values] bool isGraceful
-    )
-    {
-        var cluster = NewSavedCluster(3);
-        await cluster.StartAllAsync();
-        var contents = await WriteRoundAsync(cluster);
-        await EndAsync(cluster, isGraceful);
+    [TestCaseSource(typeof(Releases), nameof(Releases.Since), new object[] { "0.2" })]
+    public Task RollBack_AfterACrashAndForwardAgain_KeepsEverything(string release) => RollBackAndForwardAsync(release, isGraceful: false);
 
-        await cluster.StartAllAsync(await ReleasedNode.GetProgramAsync(release), LongJoin);
-        await AssertHoldsAsync(cluster, contents);
-        await WriteRoundAsync(cluster, contents);
-        await EndAsync(cluster, isGraceful);
-        var files = ListSavedFiles();
+    [TestCaseSource(typeof(Releases), nameof(Releases.Since), new object[] { "0.2" })]
+    public Task RollBack_AfterAStopAndForwardAgain_KeepsEverything(string release) => RollBackAndForwardAsync(release, isGraceful: true);
 
-        await StartInTurnAsync(cluster, 0, 1, 2);
-        await AssertHoldsAsync(cluster, contents);
-        await AssertReplacedAsync(cluster, files);
-        await AssertHoldsAsync(cluster, contents);
-    }
-
-    [Test]
-    public async Task MixedCluster_KilledAndStartedTogether_HasEverything([Values("0.2", "0.3", "0.4")] string release)
+    [TestCaseSource(typeof(Releases), nameof(Releases.Since), new object[] { "0.2" })]
+    public async Task MixedCluster_KilledAndStartedTogether_HasEverything(string release)
     {
         var cluster = NewSavedCluster(3, LongJoin);
         await StartMixedAsync(cluster, release);
@@ -65,9 +49,10 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
     }
 
     [Test]
+    [Category("Extended")]
     public async Task Node_ThatReturnsToARunningClusterWithRelease02_SetsItsFilesAside()
     {
-        var cluster = NewSavedCluster(3, LongJoin);
+        var cluster = NewSavedCluster(3, LongJoin, MixedClusters.FastProfile);
         await StartMixedAsync(cluster, "0.2");
         var contents = await WriteRoundAsync(cluster);
         await WaitForDiskAsync(cluster);
@@ -81,6 +66,25 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
         await cluster.WaitUntilAsync("the node warns that it has set its files aside", () => cluster[2].HasLogged(FilesSetAside));
         var unused = Directory.GetFiles(Path.Combine(FolderOf(2), "unused"), "*", SearchOption.AllDirectories);
         Assert.That(unused.ToDictionary(static file => Path.GetFileName(file), File.ReadAllBytes), Is.EqualTo(files));
+        await AssertHoldsAsync(cluster, contents);
+    }
+
+    private async Task RollBackAndForwardAsync(string release, bool isGraceful)
+    {
+        var cluster = NewSavedCluster(3);
+        await cluster.StartAllAsync();
+        var contents = await WriteRoundAsync(cluster);
+        await EndAsync(cluster, isGraceful);
+
+        await cluster.StartAllAsync(await ReleasedNode.GetProgramAsync(release), LongJoin);
+        await AssertHoldsAsync(cluster, contents);
+        await WriteRoundAsync(cluster, contents);
+        await EndAsync(cluster, isGraceful);
+        var files = ListSavedFiles();
+
+        await StartInTurnAsync(cluster, 0, 1, 2);
+        await AssertHoldsAsync(cluster, contents);
+        await AssertReplacedAsync(cluster, files);
         await AssertHoldsAsync(cluster, contents);
     }
 

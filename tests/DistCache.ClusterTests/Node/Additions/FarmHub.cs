@@ -2,7 +2,7 @@ using Microsoft.AspNetCore.SignalR;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>The hub of <see cref="FarmNode"/>. Its clients tell it what to do with other connections.</summary>
+/// <summary>The hub of the web nodes. Its clients tell it what to do with other connections.</summary>
 internal sealed class FarmHub : Hub
 {
     public const string Path = "/hub";
@@ -13,10 +13,23 @@ internal sealed class FarmHub : Hub
     /// <summary>The client's method that gets the messages of its groups.</summary>
     public const string News = "News";
 
+    /// <summary>The result of a call, or the type and the message of its exception.</summary>
+    public static async Task<string> OutcomeOfAsync<T>(Func<Task<T>> call)
+    {
+        try
+        {
+            return $"{await call()}";
+        }
+        catch (Exception exception)
+        {
+            return $"{exception.GetType().Name}: {exception.Message}";
+        }
+    }
+
     public string Id() => Context.ConnectionId;
 
     public Task<string> Ask(string connectionId, string question) =>
-        FarmNode.OutcomeOfAsync(() => Clients.Client(connectionId).InvokeAsync<string>(Question, question, CancellationToken.None));
+        OutcomeOfAsync(() => Clients.Client(connectionId).InvokeAsync<string>(Question, question, CancellationToken.None));
 
     public Task Join(string connectionId, string group) => Groups.AddToGroupAsync(connectionId, group);
 

@@ -30,19 +30,6 @@ internal static class FarmNode
         return app;
     }
 
-    /// <summary>The result of a call, or the type and the message of its exception.</summary>
-    public static async Task<string> OutcomeOfAsync<T>(Func<Task<T>> call)
-    {
-        try
-        {
-            return $"{await call()}";
-        }
-        catch (Exception exception)
-        {
-            return $"{exception.GetType().Name}: {exception.Message}";
-        }
-    }
-
     private static void MapTicketKey(WebApplication app)
     {
         app.MapGet("/ticket-key", (HttpRequest request, IOptionsMonitor<CookieAuthenticationOptions> schemes) =>
@@ -57,10 +44,10 @@ internal static class FarmNode
     {
         var cluster = app.Services.GetRequiredService<DistCacheCluster>();
         app.MapPost("/send/{node}", (string node) =>
-            OutcomeOfAsync(() => cluster.SendAsync(node, MessageCommands.Channel, new byte[8]).AsTask())
+            FarmHub.OutcomeOfAsync(() => cluster.SendAsync(node, MessageCommands.Channel, new byte[8]).AsTask())
         );
         app.MapPost("/request/{node}", (string node) =>
-            OutcomeOfAsync(() => cluster.RequestAsync(node, MessageCommands.Channel, new byte[8], Timeout.InfiniteTimeSpan))
+            FarmHub.OutcomeOfAsync(() => cluster.RequestAsync(node, MessageCommands.Channel, new byte[8], Timeout.InfiniteTimeSpan))
         );
     }
 }

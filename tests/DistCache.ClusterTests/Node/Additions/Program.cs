@@ -7,8 +7,8 @@ namespace DistCache.ClusterTests;
 
 /// <summary>
 /// What a test starts as a process of its own: <c>node</c>, a console host with a cache node, or one of the ASP.NET Core applications
-/// <c>web</c> (<see cref="WebNode"/>) and <c>farm</c> (<see cref="FarmNode"/>). The words after it are configuration, such as
-/// <c>--DistCache:Cluster:Listen=127.0.0.1:7600</c>.
+/// <c>web</c> (<see cref="WebNode"/>), <c>farm</c> (<see cref="FarmNode"/>) and <c>features</c> (<see cref="FeatureNode"/>).
+/// The words after it are configuration, such as <c>--DistCache:Cluster:Listen=127.0.0.1:7600</c>.
 /// </summary>
 internal static class Program
 {
@@ -19,11 +19,11 @@ internal static class Program
             return FullHeapNode.Run(args[1..]);
         }
 
-        if (args is not [NodeHost.ConsoleRole or NodeHost.WebRole or FarmNode.Role, ..])
+        if (args is not [NodeHost.ConsoleRole or NodeHost.WebRole or FarmNode.Role or FeatureNode.Role, ..])
         {
             await Console.Error.WriteLineAsync(
                 "This is a test project: run it with \"dotnet test\". Its own use: "
-                    + $"{NodeHost.ConsoleRole} | {NodeHost.WebRole} | {FarmNode.Role} [configuration]"
+                    + $"{NodeHost.ConsoleRole} | {NodeHost.WebRole} | {FarmNode.Role} | {FeatureNode.Role} [configuration]"
             );
             return 2;
         }
@@ -34,6 +34,7 @@ internal static class Program
             {
                 NodeHost.WebRole => WebNode.Build(args[1..]),
                 FarmNode.Role => FarmNode.Build(args[1..]),
+                FeatureNode.Role => FeatureNode.Build(args[1..]),
                 _ => NodeHost.Build(args[1..], static builder =>
                 {
                     builder.Services.AddDistCacheHybridCache();
