@@ -51,6 +51,7 @@ internal sealed class DiskTierTests : SavedClusterTest
     }
 
     [Test]
+    [Category("Extended")]
     public async Task NodeOfRelease02_ThatJoins_ImportsAndReadsTheValuesOnDisk()
     {
         var program = await ReleasedNode.GetProgramAsync("0.2");

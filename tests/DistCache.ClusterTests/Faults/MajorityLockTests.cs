@@ -43,6 +43,7 @@ internal sealed class MajorityLockTests : ClusterTest
     }
 
     [Test]
+    [Category("Extended")]
     public async Task Locks_BesideANodeOfRelease03AndAfterTheFirstVoterHasStopped_Work()
     {
         var cluster = NewCluster(3, NodeHost.ConsoleRole, PatientCalls);

@@ -8,8 +8,9 @@ internal sealed class PausedFullNodeTests : ClusterTest
     private static readonly string OldValue = new('o', 1_000);
     private static readonly string NewValue = new('n', 1_000);
 
-    [Test]
-    public async Task OverwrittenKeys_AfterThePause_NeverHaveTheirOldValues([Values] bool isOfRelease03)
+    [TestCase(false)]
+    [TestCase(true, Category = "Extended")]
+    public async Task OverwrittenKeys_AfterThePause_NeverHaveTheirOldValues(bool isOfRelease03)
     {
         var cluster = NewCluster(2, NodeHost.ConsoleRole, "--DistCache:Memory:SizeLimit=16MB");
         await cluster.StartAsync(0);

@@ -88,6 +88,7 @@ internal sealed class HybridCacheTests : ClusterTest
     }
 
     [Test]
+    [Category("Extended")]
     public async Task NodeOfRelease02_SharesObjectsReplacementsAndTagsBothWays()
     {
         var released = await ReleasedNode.GetProgramAsync("0.2");

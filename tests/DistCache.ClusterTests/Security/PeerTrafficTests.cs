@@ -37,6 +37,7 @@ internal sealed class PeerTrafficTests : ClusterTest
     }
 
     [Test]
+    [Category("Extended")]
     public async Task Release03_InClearText_RefusesANodeThatSendsTlsAndJoinsOneThatOnlyAcceptsIt()
     {
         var cluster = NewCluster(2, NodeHost.ConsoleRole, PatientCalls, SharedSecret);
@@ -56,6 +57,7 @@ internal sealed class PeerTrafficTests : ClusterTest
     }
 
     [Test]
+    [Category("Extended")]
     public async Task Release03_WithCertificates_RefusesANodeThatSendsClearTextAndJoinsOneThatSendsTls()
     {
         using var files = new CertificateFiles();

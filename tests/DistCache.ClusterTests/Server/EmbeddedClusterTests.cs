@@ -95,6 +95,7 @@ internal sealed class EmbeddedClusterTests : ServerTest
     }
 
     [Test]
+    [Category("Extended")]
     public async Task Jobs_BesideANodeOfRelease03_WorkOrNameThatNode()
     {
         Variables["DistCache__Cluster__SharedSecret"] = Secret;
@@ -121,6 +122,7 @@ internal sealed class EmbeddedClusterTests : ServerTest
 
     /// <summary>The first server, which the tool asks first, runs release 0.4.</summary>
     [Test]
+    [Category("Extended")]
     public async Task EntryCommands_BesideANodeOfRelease04_FindShowAndRemoveEntries()
     {
         const string Files = "--config appsettings.json --config appsettings.Production.json";
@@ -180,8 +182,9 @@ internal sealed class EmbeddedClusterTests : ServerTest
     }
 
     /// <summary>A node of release 0.4 says that it may stop, so the tool must find the wait in that node's health.</summary>
-    [Test]
-    public async Task MayStop_WhileSavedFilesWait_SaysNoAndNamesTheMissingMember([Values(null, "0.4")] string? release)
+    [TestCase(null)]
+    [TestCase("0.4", Category = "Extended")]
+    public async Task MayStop_WhileSavedFilesWait_SaysNoAndNamesTheMissingMember(string? release)
     {
         var program = release is null ? null : await ReleasedNode.GetProgramAsync(release);
         await using var cluster = CreateCluster(3, $"--DistCache:Persistence:Folder={Path.Combine(Folder, Cluster.Self)}");

@@ -257,6 +257,7 @@ internal sealed class DashboardPageTests : ClusterTest
 
     /// <summary>Neither release can search, and release 0.2 counts only its totals.</summary>
     [Test]
+    [Category("Extended")]
     public async Task Dashboard_WithMembersOfEarlierReleases_ShowsThemAndFindsTheirKeys()
     {
         var cluster = NewCluster(3, NodeHost.WebRole, PatientCalls, "--environment=Development");

@@ -35,6 +35,7 @@ internal sealed class WebRenderTests : ClusterTest
 
     /// <summary>Of so many pages, the node of release 0.2 leads some claims and holds some pages.</summary>
     [Test]
+    [Category("Extended")]
     public async Task Pages_WithANodeOfRelease02InTheCluster_AreRenderedOnce()
     {
         const int Pages = 30;
