@@ -3,7 +3,7 @@ using NUnit.Framework.Internal;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>The releases that the upgrade tests run beside. A case has the category Extended unless its release is the previous one.</summary>
+/// <summary>The releases that the upgrade tests run beside. The cases for all but the previous release are Extended.</summary>
 internal static class Releases
 {
     /// <summary>The release from which users upgrade to this build. .ci/release reads this line, and this release's commit below.</summary>
