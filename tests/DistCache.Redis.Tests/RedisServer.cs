@@ -1,9 +1,13 @@
 namespace DistCache.Redis.Tests;
 
 /// <summary>A real redis-server on loopback, from the system's packages.</summary>
-internal sealed class RedisServer(ChildProcess process, int port) : IAsyncDisposable
+internal sealed class RedisServer(ChildProcess process, int port, Version version) : IAsyncDisposable
 {
     public int Port => port;
+
+    public Version Version => version;
+
+    public bool IsNewerThan70 => version >= new Version(7, 1);
 
     /// <summary>Skips the test where it is not installed.</summary>
     public static async Task<RedisServer> StartAsync()
@@ -17,8 +21,9 @@ internal sealed class RedisServer(ChildProcess process, int port) : IAsyncDispos
         );
         try
         {
+            var version = Version.Parse((await process.ReadAfterAsync(" version=")).Split(',')[0]);
             await process.ReadAfterAsync("Ready to accept connections");
-            return new RedisServer(process, port);
+            return new RedisServer(process, port, version);
         }
         catch
         {

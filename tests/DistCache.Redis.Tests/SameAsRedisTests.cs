@@ -352,7 +352,7 @@ internal sealed partial class SameAsRedisTests
             foreach (var command in group)
             {
                 sent.Add(string.Join(' ', command));
-                var (want, got) = (await redis.AskAsync(command), await ours.AskAsync(command));
+                var (want, got) = (await redis.AskAsync(server.CommandAsIn70(command)), await ours.AskAsync(command));
                 if (command is ["SPOP", var key] && want[0] == '"' && got[0] == '"')
                 {
                     // Each has chosen a member by chance, and gets it back.

@@ -71,13 +71,27 @@ internal sealed class ToolComparisonTests
             SORT_RO list STORE out|SORT words|SORT words LIMIT 0 0|SORT words BY *|SORT words ALPHA STORE out|LRANGE out 0 -1
             SORT list DESC ASC|SORT list BY #|SORT list BY x BY w_*|SORT list BY h_*->f BY w_*|SORT list BY o_*_x|SORT list BY none* DESC
             SORT list LIMIT 0 9999999999|SORT list GET **|EXPIRE text 9000|SORT list STORE text|TTL text|SORT list STORE list|LINDEX list 0
-            RPUSH odd "" " 4" inf -inf +3 .5 -0 0 "2\x00x"|SORT odd|RPUSH a "1 "|SORT a|RPUSH b nan|SORT b
+            RPUSH odd "" 4 inf -inf +3 .5 -0 0 "2\x00x"|SORT odd|RPUSH a "1 "|SORT a|RPUSH b nan|SORT b
             SET w_3 -9|SORT list BY w_*|SET w_3 99|SORT list BY w_*|MULTI|SORT set STORE out|LRANGE out 0 -1|EXEC
             EVAL "return redis.call('sort', 'set', 'by', 'x', 'desc')" 0|EVAL_RO "return redis.call('sort_ro', 'set', 'get', 'w_*')" 0
             EVAL "redis.call('set', 'w_7', 50) return redis.call('sort', 'set', 'by', 'w_*', 'store', 'set')" 0|LRANGE set 0 -1
             COMMAND GETKEYS SORT a GET store STORE b STORE c|COMMAND GETKEYS SORT_RO a BY b
             """
         );
+
+    [Test]
+    public async Task Sort_OfANumberWithALeadingSpace_AnswersAsRedis70()
+    {
+        const string Sorted = "*[\"3\", \" 4\", \"5\"]";
+        const string RefusalOfRedis8 = "-ERR One or more scores can't be converted into double";
+        await CompareAsync("RPUSH spaced 5 \" 4\" 3");
+
+        await _ours.ExpectAsync("SORT spaced", Sorted);
+        Assert.That(
+            await _redis.AskAsync("SORT", "spaced"),
+            _server!.Version.Major < 8 ? Is.EqualTo(Sorted) : Is.AnyOf(Sorted, RefusalOfRedis8)
+        );
+    }
 
     [Test]
     public Task MemoryAndObject_ApartFromSizes_AnswerAsRedis() =>

@@ -21,6 +21,12 @@ internal sealed class LanguageComparisonTests
 
         """;
 
+    /// <summary>
+    /// A garbage collection in Redis drops the keys whose values are nil, which changes when a table grows, and so its order. The moment
+    /// of a collection depends on the version of Redis and on the earlier scripts.
+    /// </summary>
+    private const string NoCollection = "collectgarbage('stop') ";
+
     private const string Values = """
         nil, false, true, 0, 2, -1, 2.5, -7.5, 16, '', '2', ' 0x10 ', 'abc', 'a\0b', '%', {}, {3, 1, 2}, show,
         setmetatable({}, meta), setmetatable({}, meta), setmetatable({}, {__lt = meta.__lt, __eq = show})
@@ -124,7 +130,7 @@ internal sealed class LanguageComparisonTests
         foreach (var script in scripts)
         {
             var (expected, actual) = (
-                await theirs.AskAsync("EVAL", Prelude + script, "0"),
+                await theirs.AskAsync("EVAL", NoCollection + Prelude + script, "0"),
                 await ours.AskAsync("EVAL", Prelude + script, "0")
             );
             var differences = expected.Split('|').Zip(actual.Split('|')).Where(static pair => pair.First != pair.Second);

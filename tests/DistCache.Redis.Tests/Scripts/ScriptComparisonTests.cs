@@ -45,7 +45,7 @@ internal sealed class ScriptComparisonTests
         using var all = Assert.EnterMultipleScope();
         foreach (var line in lines.Where(static line => line is not ([] or ['-', '-', ..])))
         {
-            Assert.That(await RunAsync(ours, line), Is.EqualTo(await RunAsync(theirs, line)), line);
+            Assert.That(await RunAsync(ours, line), Is.EqualTo(server.ReplyAsIn70(line, await RunAsync(theirs, line))), line);
         }
 
         foreach (var command in Commands)
