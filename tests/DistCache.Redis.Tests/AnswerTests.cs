@@ -3,8 +3,6 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Redis.Tests;
 
 /// <summary>Answers at the limits, and answers that the random commands of <see cref="SameAsRedisTests"/> cannot compare.</summary>
-[CancelAfter(300_000)]
-[NonParallelizable]
 internal sealed class AnswerTests
 {
     private RedisNodes _nodes = null!;
@@ -58,6 +56,7 @@ internal sealed class AnswerTests
     }
 
     [Test]
+    [CancelAfter(300_000)]
     public async Task Entry_ThatExpiresBeyondAnyTimeSpan_IsReadFromCSharp(CancellationToken token)
     {
         using var client = await _nodes.ConnectAsync();

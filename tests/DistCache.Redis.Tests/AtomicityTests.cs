@@ -1,6 +1,5 @@
 namespace DistCache.Redis.Tests;
 
-[CancelAfter(120_000)]
 [Parallelizable(ParallelScope.All)]
 internal sealed class AtomicityTests
 {

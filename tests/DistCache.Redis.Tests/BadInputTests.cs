@@ -3,7 +3,6 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Redis.Tests;
 
 /// <summary>What a client may send by mistake or on purpose.</summary>
-[CancelAfter(120_000)]
 internal sealed class BadInputTests
 {
     [TestCase("*1\r\n$4294967296\r\n", "-ERR Protocol error: invalid bulk length")]

@@ -9,7 +9,6 @@ using StackExchange.Redis;
 namespace DistCache.Redis.Tests;
 
 /// <summary>Clients that others have written, against three nodes.</summary>
-[CancelAfter(120_000)]
 internal sealed class ClientTests
 {
     private RedisNodes _nodes = null!;
@@ -21,6 +20,7 @@ internal sealed class ClientTests
     public async Task TearDown() => await _nodes.DisposeAsync();
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task StackExchangeRedis_OfAnyNode_FindsTheOthers(CancellationToken token)
     {
         await using var client = await ConnectAsync(0);
@@ -63,6 +63,7 @@ internal sealed class ClientTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task StackExchangeRedis_Messages_ReachSubscribersOfOtherNodes(CancellationToken token)
     {
         await using var sender = await ConnectAsync(0);
@@ -88,6 +89,7 @@ internal sealed class ClientTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task MicrosoftsCache_SharesEntriesWithTheApplication(CancellationToken token)
     {
         await using var services = new ServiceCollection()
@@ -121,6 +123,7 @@ internal sealed class ClientTests
 
     [Test]
     [Category("Processes")]
+    [CancelAfter(120_000)]
     public async Task MicrosoftsCache_InVersions8And10_SharesEntries(CancellationToken token)
     {
         await using var services = new ServiceCollection()
@@ -150,6 +153,7 @@ internal sealed class ClientTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task MicrosoftsOutputCache_KeepsPagesUntilTheirTagIsEvicted(CancellationToken token)
     {
         var services = new ServiceCollection()

@@ -9,7 +9,6 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Redis.Tests;
 
 /// <summary>What depends on which node has a key.</summary>
-[CancelAfter(120_000)]
 [Parallelizable(ParallelScope.All)]
 internal sealed class ClusterTests
 {

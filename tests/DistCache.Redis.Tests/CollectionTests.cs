@@ -6,7 +6,6 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Redis.Tests;
 
 /// <summary>The collections from C#, and what a Redis client sees of them.</summary>
-[CancelAfter(120_000)]
 internal sealed class CollectionTests
 {
     private RedisNodes _nodes = null!;

@@ -9,11 +9,11 @@ using StackExchange.Redis;
 namespace DistCache.Redis.Tests;
 
 /// <summary>How connections begin and end.</summary>
-[CancelAfter(120_000)]
 [Parallelizable(ParallelScope.All)]
 internal sealed class ConnectionTests
 {
     [Test]
+    [CancelAfter(120_000)]
     public async Task Tls_WithResp3_ServesStackExchangeRedisAndNoPlainText()
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
@@ -38,6 +38,7 @@ internal sealed class ConnectionTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task Messages_InResp3_ArePushedBetweenReplies()
     {
         await using var nodes = await RedisNodes.StartAsync(1);
@@ -52,6 +53,7 @@ internal sealed class ConnectionTests
 
     [Test]
     [Category("Processes")]
+    [CancelAfter(120_000)]
     public async Task Command_ForEachCommand_HasTheArityAndKeysOfRedis()
     {
         await using var server = await RedisServer.StartAsync();
@@ -73,6 +75,7 @@ internal sealed class ConnectionTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task Commands_JustBeforeAClose_AreRun()
     {
         await using var nodes = await RedisNodes.StartAsync(1, static options => options.Password = "secret");
@@ -89,6 +92,7 @@ internal sealed class ConnectionTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task MaximumConnections_Reached_ClosesFurtherOnesUntilOneEnds()
     {
         await using var nodes = await RedisNodes.StartAsync(1, static options => options.MaximumConnections = 1);
@@ -105,6 +109,7 @@ internal sealed class ConnectionTests
 
     [Test]
     [Category("Slow")]
+    [CancelAfter(120_000)]
     public async Task Password_NotSentInTime_EndsOnlyThatConnection()
     {
         await using var nodes = await RedisNodes.StartAsync(1, static options =>
@@ -118,6 +123,7 @@ internal sealed class ConnectionTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task Password_GuessedAThousandTimes_IsRefusedAndLoggedRarely()
     {
         using var log = new PasswordLog();
@@ -148,6 +154,7 @@ internal sealed class ConnectionTests
 
     /// <summary>If the right one were confirmed at once, a guesser would not have to wait for refusals.</summary>
     [Test]
+    [CancelAfter(120_000)]
     public async Task Password_AfterAWrongOneFromTheSameAddress_Waits()
     {
         using var deadline = new CancellationTokenSource();

@@ -4,7 +4,6 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Redis.Tests;
 
-[CancelAfter(120_000)]
 internal sealed class ExpirationTests
 {
     [Test]

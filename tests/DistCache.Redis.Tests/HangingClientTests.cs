@@ -4,8 +4,8 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Redis.Tests;
 
 /// <summary>A client node with a Redis port hangs, in a process of its own.</summary>
-[CancelAfter(180_000)]
 [Category("Processes")]
+[NonParallelizable]
 internal sealed class HangingClientTests
 {
     /// <summary>Longer than it takes to declare the client dead, so a command that waits for the client outlasts it.</summary>

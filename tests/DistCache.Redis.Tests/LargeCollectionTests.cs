@@ -8,7 +8,6 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Redis.Tests;
 
 /// <summary>Collections that are kept between commands and sent as patches, and their stored form.</summary>
-[CancelAfter(300_000)]
 internal sealed class LargeCollectionTests
 {
     private static readonly byte[] Mark = [0x00, 0xD1, 0x57, 0xCA, 0xC4, 0xE5];
@@ -161,6 +160,7 @@ internal sealed class LargeCollectionTests
     }
 
     [Test]
+    [CancelAfter(300_000)]
     public async Task SortedSet_ThatRelease02StoredUnordered_IsReadAndStaysPlainMessagePack(
         [Values(7, 40_000)] int count,
         CancellationToken token
@@ -186,6 +186,7 @@ internal sealed class LargeCollectionTests
     }
 
     [Test]
+    [CancelAfter(300_000)]
     public async Task Value_ThatOnlyBeginsLikeACollection_IsAnErrorAndCanBeRemoved(
         [Values("68", "6C01", "6CDDFFFFFFFF", "7391C405", "7A92C400CB00")] string rest,
         CancellationToken token

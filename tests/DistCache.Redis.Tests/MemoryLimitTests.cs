@@ -1,7 +1,6 @@
 namespace DistCache.Redis.Tests;
 
 /// <summary>What one connection may make a node hold.</summary>
-[CancelAfter(120_000)]
 internal sealed class MemoryLimitTests
 {
     private static readonly string Mebibyte = new('x', 1 << 20);

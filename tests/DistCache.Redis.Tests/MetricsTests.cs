@@ -6,7 +6,6 @@ using DistCache.Diagnostics;
 namespace DistCache.Redis.Tests;
 
 /// <summary>The instruments belong to the process, so no other test may run meanwhile.</summary>
-[CancelAfter(120_000)]
 [NonParallelizable]
 internal sealed class MetricsTests
 {

@@ -91,6 +91,9 @@ internal sealed class PlainClient : IDisposable
         }
     }
 
+    /// <summary>All bytes until the server closes the connection. This is much faster than parsing a reply with many items.</summary>
+    public Task<string> ReadToEndAsync() => _reader.ReadToEndAsync().WaitAsync(TimeSpan.FromMilliseconds(Patience));
+
     /// <summary>All keys of a <c>SCAN</c> from its start to its end.</summary>
     public async Task<List<string>> ScanAsync(params string[] options)
     {

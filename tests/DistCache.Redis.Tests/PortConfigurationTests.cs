@@ -10,7 +10,6 @@ using Microsoft.Extensions.Options;
 namespace DistCache.Redis.Tests;
 
 /// <summary>The port's configuration section, its range of ports and its certificate files.</summary>
-[CancelAfter(120_000)]
 [Parallelizable(ParallelScope.All)]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 internal sealed class PortConfigurationTests : IDisposable
@@ -78,6 +77,7 @@ internal sealed class PortConfigurationTests : IDisposable
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task Certificate_InPemFiles_IsServedAndRenewed(CancellationToken token)
     {
         WritePem("CN=first");
@@ -90,6 +90,7 @@ internal sealed class PortConfigurationTests : IDisposable
 
     [Test]
     [Category("Slow")]
+    [CancelAfter(120_000)]
     public async Task Certificate_ThatBreaks_IsWarnedOfWithoutAConnection_AndThePreviousOneStays(CancellationToken token)
     {
         WritePem("CN=first");
@@ -102,6 +103,7 @@ internal sealed class PortConfigurationTests : IDisposable
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task Certificate_InAPfxFile_NeedsItsPassword(CancellationToken token)
     {
         using var certificate = Create("CN=packed");

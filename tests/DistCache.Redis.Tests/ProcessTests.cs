@@ -5,13 +5,13 @@ using StackExchange.Redis;
 namespace DistCache.Redis.Tests;
 
 /// <summary>With a node in a process of its own.</summary>
-[CancelAfter(180_000)]
 [Category("Processes")]
 internal sealed class ProcessTests
 {
     private const int Keys = 30;
 
     [Test]
+    [CancelAfter(180_000)]
     public async Task Node_KilledUnderLoad_StackExchangeRedisAndIoredisFollow(CancellationToken token)
     {
         await using var nodes = await RedisNodes.StartAsync(2);
@@ -52,7 +52,10 @@ internal sealed class ProcessTests
         Assert.That((await script.WaitForExitAsync()).Log, Is.EqualTo("nodes 3\nnothing lost\n"));
     }
 
+    /// <summary>Beside other tests, so many sockets could exceed the limit of this process.</summary>
     [Test]
+    [NonParallelizable]
+    [CancelAfter(180_000)]
     public async Task Connections_TenThousandIdle_AreKeptAndTheNextIsClosed(CancellationToken token)
     {
         await using var node = NodeProcess.Start();

@@ -3,7 +3,6 @@ using DistCache.RateLimiting;
 namespace DistCache.Redis.Tests;
 
 /// <summary>The buckets of rate limits are entries of the node, but not keys of its Redis clients.</summary>
-[CancelAfter(120_000)]
 internal sealed class RateLimitKeyTests
 {
     [Test]

@@ -11,7 +11,6 @@ namespace DistCache.Redis.Tests;
 /// DISTCACHE_ROUNDS=100 dotnet test -c Release tests/DistCache.Redis.Tests --filter SameAsRedis
 /// </code>
 /// </summary>
-[CancelAfter(300_000)]
 internal sealed partial class SameAsRedisTests
 {
     private const int CommandsPerClient = 3_000;

@@ -13,6 +13,8 @@ internal abstract class LibraryFixture(bool isSingleServer)
 
     protected ConnectionMultiplexer Second { get; private set; }
 
+    protected string[] Ports => [.. Enumerable.Range(0, 3).Select(index => $"{Nodes.PortOf(index)}")];
+
     [OneTimeSetUp]
     public async Task StartAsync()
     {

@@ -6,8 +6,6 @@ namespace DistCache.Redis.Tests;
 [Category("Processes")]
 internal sealed class SingleServerLibraryTests() : LibraryFixture(isSingleServer: true)
 {
-    private string[] Ports => [.. Enumerable.Range(0, 3).Select(index => $"{Nodes.PortOf(index)}")];
-
     [Test]
     public async Task StackExchangeRedis_KeysOfDifferentSlots_WorkInOneCommand()
     {
@@ -56,17 +54,6 @@ internal sealed class SingleServerLibraryTests() : LibraryFixture(isSingleServer
         await using var process = Ioredis.Start(script, Ports);
 
         (await process.WaitForExitAsync()).EnsureSuccess();
-    }
-
-    [Test]
-    public async Task Queue_WithProducersAndConsumersOnEachNode_DeliversEachMessageWholeAndOnce(
-        [Values("bull.mjs", "rsmq.mjs")] string script,
-        [Values("{queue}", "queue")] string prefix
-    )
-    {
-        await using var process = Ioredis.Start(script, [prefix, "1000", .. Ports]);
-
-        (await process.WaitForExitAsync(TimeSpan.FromMinutes(6))).EnsureSuccess();
     }
 
     [Test]

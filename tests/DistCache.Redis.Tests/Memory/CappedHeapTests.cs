@@ -4,7 +4,6 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Redis.Tests;
 
 /// <summary>Clients ask an application with a heap of 256 MiB for far more than that at once.</summary>
-[CancelAfter(300_000)]
 [Category("Processes")]
 internal sealed class CappedHeapTests
 {

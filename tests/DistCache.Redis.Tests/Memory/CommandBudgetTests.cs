@@ -6,12 +6,12 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Redis.Tests;
 
 /// <summary>The memory that running commands share.</summary>
-[CancelAfter(120_000)]
 internal sealed class CommandBudgetTests
 {
     private const int Mebibyte = 1 << 20;
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task Line_WithALargeCommandFirst_IsNotOvertakenUntilThatLeaves()
     {
         var budget = new CommandBudget(800);
@@ -25,6 +25,7 @@ internal sealed class CommandBudgetTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public void Run_IsRefusedOrWrites_NeverBoth()
     {
         var budget = new CommandBudget(Mebibyte);
@@ -44,6 +45,7 @@ internal sealed class CommandBudgetTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task Commands_LargerThanTheBudget_AreRefusedAndChangeNothing()
     {
         await using var nodes = await RedisNodes.StartAsync(
@@ -90,6 +92,7 @@ internal sealed class CommandBudgetTests
     [TestCase("APPEND text x", ":6000001")]
     [TestCase("MULTI\nINCR n\nAPPEND text x\nEXEC", "+OK", "+QUEUED", "+QUEUED", "*[:1, :6000001]")]
     [TestCase("EVAL \"return redis.call('incr', 'n') + redis.pcall('append', 'text', 'x')\" 0", ":6000002")]
+    [CancelAfter(120_000)]
     public async Task Command_WithoutRoom_WaitsWhileSmallOnesRunAndTakesEffectOnce(string command, params string[] replies)
     {
         await using var nodes = await StartAsync(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
@@ -109,6 +112,7 @@ internal sealed class CommandBudgetTests
     [TestCase("redis.call('strlen', 'text')")]
     [TestCase("redis.pcall('strlen', 'text')")]
     [TestCase("pcall(string.rep, 'x', 3000000)")]
+    [CancelAfter(120_000)]
     public async Task Script_ThatRunsAgain_PublishesOnce(string work)
     {
         await using var nodes = await StartAsync(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
@@ -127,6 +131,7 @@ internal sealed class CommandBudgetTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task BlockingPop_WhoseClientLeavesDuringTheWaitForMemory_TakesNoItem()
     {
         await using var nodes = await StartAsync(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
@@ -145,6 +150,7 @@ internal sealed class CommandBudgetTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task Command_ThatWaitsTooLong_GetsAnError()
     {
         await using var nodes = await StartAsync(Timeout.InfiniteTimeSpan, longestWait: TimeSpan.Zero);
@@ -154,6 +160,7 @@ internal sealed class CommandBudgetTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task Client_ThatDoesNotRead_HoldsUpOthersOnlyDuringItsGrace()
     {
         await using var nodes = await StartAsync(TimeSpan.FromMilliseconds(1), Timeout.InfiniteTimeSpan);
@@ -163,6 +170,7 @@ internal sealed class CommandBudgetTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task LongCommands_QueuedWithoutACopy_KeepTheirBytes()
     {
         await using var nodes = await RedisNodes.StartAsync(1);

@@ -4,7 +4,6 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Redis.Tests;
 
 /// <summary>Values of other nodes are counted before they are sent.</summary>
-[CancelAfter(120_000)]
 [Category("Slow")]
 internal sealed class LargeReadTests
 {

@@ -9,10 +9,10 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Redis.Tests;
 
 /// <summary>Where the port listens, and which clients and scripts it admits.</summary>
-[CancelAfter(120_000)]
 internal sealed class AdmissionTests
 {
     [Test]
+    [CancelAfter(120_000)]
     public async Task Localhost_WithAnyPort_AnswersOnBothLoopbackAddresses([Values("127.0.0.1", "::1")] string host)
     {
         ListenOrSkip(IPAddress.Parse(host)).Dispose();
@@ -26,6 +26,7 @@ internal sealed class AdmissionTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task Localhost_WithARange_SkipsAPortThatIsTakenOnOneAddress([Values("127.0.0.1", "::1")] string host)
     {
         using var other = ListenOrSkip(IPAddress.Parse(host));
@@ -36,6 +37,7 @@ internal sealed class AdmissionTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public void Address_ThatTheMachineLacks_IsLeftOutUnlessItIsTheOnlyOne()
     {
         var absent = IPAddress.Parse("2001:db8::1");
@@ -44,6 +46,7 @@ internal sealed class AdmissionTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task SurplusClient_ThatHasSentCommands_GetsTheErrorOfRedisAndIsLogged([Values] bool withTls)
     {
         var (token, now) = (TestContext.CurrentContext.CancellationToken, DateTimeOffset.UtcNow);
@@ -85,6 +88,7 @@ internal sealed class AdmissionTests
 
     [Test]
     [Category("Slow")]
+    [CancelAfter(120_000)]
     public async Task Scripts_SwitchedOff_AreRefusedExceptTheSessionScript()
     {
         const string Session =

@@ -1,6 +1,5 @@
 namespace DistCache.Redis.Tests;
 
-[CancelAfter(120_000)]
 [Parallelizable(ParallelScope.All)]
 internal sealed class BlockingTests
 {
@@ -67,6 +66,7 @@ internal sealed class BlockingTests
     }
 
     [Test]
+    [CancelAfter(120_000)]
     public async Task Items_RacingWithTimeOuts_AreDeliveredOnce(CancellationToken token)
     {
         const int Items = 300;

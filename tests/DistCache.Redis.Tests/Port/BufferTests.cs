@@ -7,7 +7,6 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Redis.Tests;
 
 /// <summary>How a connection receives commands and sends replies, and what bounds its memory.</summary>
-[CancelAfter(180_000)]
 internal sealed class BufferTests
 {
     [Test]
@@ -138,8 +137,10 @@ internal sealed class BufferTests
         }
     }
 
+    /// <summary>Beside other tests, so many sockets could exceed the limit of this process.</summary>
     [Test]
     [Category("Processes")]
+    [NonParallelizable]
     public async Task Clients_TenThousandBlocked_AreAllServedWithinACappedHeap()
     {
         const int Count = 9_999;

@@ -6,6 +6,7 @@ namespace DistCache.Redis.Tests;
 /// <summary>A new node can be slow for longer than <c>Replication.Timeout</c>. Here a short pause of its process stands for that.</summary>
 [Category("Processes")]
 [Platform("Linux,MacOsX")]
+[NonParallelizable]
 internal sealed class NewOwnerTests
 {
     private static readonly TimeSpan ShortTimeout = TimeSpan.FromSeconds(2);

@@ -2,7 +2,6 @@ using System.Text;
 
 namespace DistCache.Redis.Tests;
 
-[CancelAfter(120_000)]
 [Parallelizable(ParallelScope.All)]
 internal sealed class PubSubTests
 {

@@ -5,7 +5,6 @@ using StackExchange.Redis;
 namespace DistCache.Redis.Tests;
 
 /// <summary>The commands about all keys, and what the port calls itself.</summary>
-[CancelAfter(120_000)]
 [Parallelizable(ParallelScope.All)]
 internal sealed class SingleServerTests
 {

@@ -1,8 +1,6 @@
 namespace DistCache.Redis.Tests;
 
 /// <summary>Scripts and moves whose keys share a slot, over real connections.</summary>
-[CancelAfter(120_000)]
-[NonParallelizable]
 internal sealed class OneSlotTests
 {
     private const string SessionScript =

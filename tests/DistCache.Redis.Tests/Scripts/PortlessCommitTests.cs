@@ -1,7 +1,6 @@
 namespace DistCache.Redis.Tests;
 
 /// <summary>A cache without a peer port keeps no tombstones.</summary>
-[CancelAfter(120_000)]
 internal sealed class PortlessCommitTests
 {
     [Test]

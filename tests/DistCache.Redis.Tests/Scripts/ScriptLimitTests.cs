@@ -159,7 +159,9 @@ internal sealed class ScriptLimitTests
         }
     }
 
+    /// <summary>The port closes a connection that needs more than 2 s for so long a reply.</summary>
     [Test]
+    [NonParallelizable]
     public async Task Transaction_WithManyLongReplies_StaysWithinTheHeap()
     {
         using var client = await PlainClient.ConnectAsync(_port);
@@ -173,7 +175,8 @@ internal sealed class ScriptLimitTests
             );
         }
 
-        Assert.That((await client.AskAsync("EXEC"))[^200..], Does.Match("the unsent replies exceed|does not fit into"));
+        client.SendRaw("EXEC\r\nQUIT\r\n");
+        Assert.That((await client.ReadToEndAsync())[^200..], Does.Match("the unsent replies exceed|does not fit into"));
     }
 
     [Test]

@@ -1,7 +1,8 @@
 namespace DistCache.Redis.Tests;
 
-/// <summary>Scripts that hold little, and allocate more than their limit.</summary>
+/// <summary>Scripts that hold little, and allocate more than their limit. A process runs only one such script at a time.</summary>
 [Category("Slow")]
+[NonParallelizable]
 internal sealed class ScriptMemoryTests
 {
     [TestCase("for i = 1, 100000 do redis.call('echo', short) end")]
