@@ -20,7 +20,7 @@ internal sealed class MixedCoordinationTests : ClusterTest
     [TestCaseSource(typeof(Releases), nameof(Releases.Since), new object[] { "0.2" })]
     public async Task Locks_ThatAnOldNodeLeadsOrReplicates_AreExtendedRenewedAndPassedOnBetweenTheReleases(string release)
     {
-        var cluster = await StartAsync(release, MixedClusters.FastProfile);
+        var cluster = await StartAsync(release);
         var (ledByOld, copiedToOld) = (await cluster.FindHashTagAsync(Old, 1), await cluster.FindHashTagAsync(1, Old));
         var survivor = (await cluster[2].TryLockAsync($"{copiedToOld} survivor", Short))!;
         await cluster[2].ExtendAsync(survivor, Long);
@@ -87,10 +87,10 @@ internal sealed class MixedCoordinationTests : ClusterTest
         }
     }
 
-    private async Task<Cluster> StartAsync(string release, params string[] settings)
+    private async Task<Cluster> StartAsync(string release)
     {
         var program = await ReleasedNode.GetProgramAsync(release);
-        var cluster = NewCluster(3, NodeHost.ConsoleRole, [PatientCalls, .. settings]);
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, PatientCalls);
         await Task.WhenAll(cluster.StartAsync(Old, program), cluster.StartAsync(1), cluster.StartAsync(2));
         await cluster.WaitUntilAgreedAsync();
         return cluster;

@@ -53,7 +53,7 @@ internal sealed class MixedMajorityTests(string release) : ClusterTest
     [Test]
     public async Task Majority_OfOneVoterOfEachRelease_GrantsLocksAfterACrash([Values] bool isCrashedOld)
     {
-        var (cluster, released) = (NewStrictCluster(MixedClusters.FastProfile), await ReleasedNode.GetProgramAsync(release));
+        var (cluster, released) = (NewStrictCluster(), await ReleasedNode.GetProgramAsync(release));
         await Task.WhenAll(cluster.StartAsync(0, released), cluster.StartAsync(1), cluster.StartAsync(2, isCrashedOld ? released : null));
         await cluster.WaitUntilAgreedAsync();
         await cluster.WaitUntilSafeAsync();
@@ -72,16 +72,13 @@ internal sealed class MixedMajorityTests(string release) : ClusterTest
     private static Term[] TermsOf(IEnumerable<NodeProcess> processes) =>
         [.. processes.SelectMany(static process => TermReporter.ReadTerms(process.Errors)).OrderBy(static term => term.BeganAt)];
 
-    private Cluster NewStrictCluster(params string[] settings) =>
+    private Cluster NewStrictCluster() =>
         NewCluster(
             Nodes,
             NodeHost.ConsoleRole,
-            [
-                PatientCalls,
-                "--DistCache:Strict=true",
-                $"--DistCache:Secret={DistCacheSecrets.Create()}",
-                $"--{TermReporter.Lease}=00:00:10",
-                .. settings,
-            ]
+            PatientCalls,
+            "--DistCache:Strict=true",
+            $"--DistCache:Secret={DistCacheSecrets.Create()}",
+            $"--{TermReporter.Lease}=00:00:10"
         );
 }

@@ -15,6 +15,7 @@ namespace DistCache.ClusterTests;
 internal sealed class UpgradeTests(string release) : ClusterTest
 {
     private const int Nodes = 3;
+    private const string PatientWait = "--DistCache:Hybrid:MaximumWait=10m";
 
     /// <summary>Each mixture of releases acknowledges so many writes before the next node is replaced.</summary>
     private const int WritesPerStep = 1_000;
@@ -103,7 +104,11 @@ internal sealed class UpgradeTests(string release) : ClusterTest
     public async Task HybridCache_WhileAReleasedNodeIsAMember_RunsAFactoryOnceOrWithRelease01OnceOnEachNode()
     {
         var cluster = NewMixedCluster(3);
-        await Task.WhenAll(cluster.StartAsync(0, _released), cluster.StartAsync(1), cluster.StartAsync(2));
+        await Task.WhenAll(
+            cluster.StartAsync(0, _released),
+            cluster.StartAsync(1, null, PatientWait),
+            cluster.StartAsync(2, null, PatientWait)
+        );
         await cluster.WaitUntilAgreedAsync();
         const int Keys = 10;
         string[] keys = [.. Enumerable.Range(0, Keys).SelectMany(static i => Enumerable.Repeat($"{i}", 10))];
