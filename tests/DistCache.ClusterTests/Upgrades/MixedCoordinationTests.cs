@@ -22,6 +22,13 @@ internal sealed class MixedCoordinationTests : ClusterTest
     {
         var cluster = await StartAsync(release);
         var (ledByOld, copiedToOld) = (await cluster.FindHashTagAsync(Old, 1), await cluster.FindHashTagAsync(1, Old));
+
+        // The first call for a lock compiles much code. On a busy machine that must not use up a short lease.
+        foreach (var (node, tag) in new[] { (1, ledByOld), (2, copiedToOld) })
+        {
+            await cluster[node].ExtendAsync((await cluster[node].TryLockAndRenewAsync($"{tag} first", Long, waitAtMost: Long))!, Long);
+        }
+
         var survivor = (await cluster[2].TryLockAsync($"{copiedToOld} survivor", Short))!;
         await cluster[2].ExtendAsync(survivor, Long);
 
