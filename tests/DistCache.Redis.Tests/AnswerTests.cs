@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Redis.Tests;
 
 /// <summary>Answers at the limits, and answers that the random commands of <see cref="SameAsRedisTests"/> cannot compare.</summary>
+[NonParallelizable]
 internal sealed class AnswerTests
 {
     private RedisNodes _nodes = null!;
