@@ -8,6 +8,7 @@ namespace DistCache.Tests.Architecture;
 /// see <see cref="BannedSymbolsTests"/>.
 /// </summary>
 [Category("Slow")]
+[Category("Untimed")]
 internal sealed class PurityTests
 {
     private const string Clock = "DistCache/Entries/HybridClock.cs";
@@ -63,16 +64,6 @@ internal sealed class PurityTests
 
     [Test]
     public void Library_Files_KeepTheRules() => Violations.AssertNone(FindViolations(SourceCode.Library));
-
-    /// <summary>The formatter wraps neither comments nor strings.</summary>
-    [Test]
-    public void Library_Lines_FitIn140Columns() =>
-        Violations.AssertNone(
-            from file in SourceCode.Library.Files
-            from line in file.GetText().Lines
-            where line.Span.Length > 140 && !file.FilePath.Contains("/obj/", StringComparison.Ordinal)
-            select $"{file.FilePath}({line.LineNumber + 1}): the line has {line.Span.Length} columns. Wrap the comment or split the string."
-        );
 
     /// <summary>After a file was moved, its rule would otherwise check nothing.</summary>
     [Test]

@@ -1,9 +1,10 @@
 using System.Text.RegularExpressions;
+using DistCache.Tests.Samples;
 using Markdig.Renderers.Html;
 using Markdig.Syntax;
 using Markdig.Syntax.Inlines;
 
-namespace DistCache.Tests.Samples;
+namespace DistCache.Form.Tests;
 
 /// <summary>A reader can reach every page of the manual, and no link inside the repository is dead.</summary>
 internal sealed class LinkTests
