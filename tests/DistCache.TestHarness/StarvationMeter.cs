@@ -3,7 +3,7 @@ using System.Diagnostics;
 namespace DistCache.TestHarness;
 
 /// <summary>
-/// Measures when this process had no processor or no thread-pool thread. A thread of its own queues a work item every 20 ms and waits for it.
+/// Measures when this process had no processor or no thread-pool thread. A thread of its own queues a work item every 100 ms and waits for it.
 /// The result helps to explain a failure. It never excuses one.
 /// </summary>
 public sealed class StarvationMeter : IDisposable
@@ -11,7 +11,7 @@ public sealed class StarvationMeter : IDisposable
     /// <summary>Shorter delays are not reported. With the default options, a writer waits so long for a replica.</summary>
     public static readonly TimeSpan Threshold = TimeSpan.FromMilliseconds(250);
 
-    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
 
     private readonly Action<Starvation> _report;
     private volatile bool _isDisposed;

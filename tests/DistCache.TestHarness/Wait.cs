@@ -9,7 +9,8 @@ public static class Wait
     /// <summary>Ends a test that hangs. It is not a measure of speed, so it is long enough for a busy machine.</summary>
     public static readonly TimeSpan DefaultTimeout = TimeSpan.FromMinutes(1);
 
-    private static readonly TimeSpan LongestInterval = TimeSpan.FromMilliseconds(50);
+    private const int ShortIntervalMilliseconds = 50;
+    private const int LongestIntervalMilliseconds = 500;
 
     /// <inheritdoc cref="UntilAsync(Func{Task{bool}}, string, TimeSpan?, Func{Task{string}}?)"/>
     public static Task UntilAsync(
@@ -19,7 +20,7 @@ public static class Wait
         Func<Task<string>>? describe = null
     ) => UntilAsync(() => Task.FromResult(condition()), what, timeout, describe);
 
-    /// <summary>Polls until the condition holds, at first quickly and then every 50 ms.</summary>
+    /// <summary>Polls until the condition holds, at first quickly, and then at longer and longer intervals.</summary>
     /// <param name="condition">An exception from it ends the wait.</param>
     /// <param name="what">What is awaited, for the message. The default is the source text of the condition.</param>
     /// <param name="timeout">The default is <see cref="DefaultTimeout"/>. It also bounds a condition that never answers.</param>
@@ -34,7 +35,7 @@ public static class Wait
     {
         var limit = timeout ?? DefaultTimeout;
         var clock = Stopwatch.StartNew();
-        for (var interval = TimeSpan.FromMilliseconds(1); ; interval = interval * 2 < LongestInterval ? interval * 2 : LongestInterval)
+        for (var interval = 1; ; interval = NextInterval(interval, clock.Elapsed))
         {
             // Read before the condition, so that the condition is asked once more after this process stood still.
             var isLast = clock.Elapsed > limit;
@@ -54,4 +55,11 @@ public static class Wait
             await Task.Delay(interval);
         }
     }
+
+    /// <summary>Each poll costs the polled processes time. A long wait may therefore end a twentieth later than it could.</summary>
+    private static int NextInterval(int milliseconds, TimeSpan waited) =>
+        Math.Min(
+            2 * milliseconds,
+            Math.Clamp((int)(waited.TotalMilliseconds / 20), ShortIntervalMilliseconds, LongestIntervalMilliseconds)
+        );
 }

@@ -12,6 +12,7 @@ namespace DistCache.ClusterTests;
 /// <summary>The table, the source and the registration that a user copies from <c>docs/database.md</c>, on PostgreSQL.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class DatabaseGuideTests : ClusterTest
 {
     private PostgresServer _server;

@@ -38,6 +38,7 @@ internal sealed class DatabaseRunTests : ClusterTest
         var cluster = NewCluster(
             Nodes,
             NodeHost.ConsoleRole,
+            FastProfile,
             $"--{ItemTable.Database}={server.Connection}",
             $"--{ItemTable.Strategy}={SourceWrite.Behind}"
         );

@@ -17,6 +17,7 @@ namespace DistCache.ClusterTests;
 [Platform(ClusterTest.Unix)]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class EntityFrameworkTests
 {
     private const int Nodes = 3;

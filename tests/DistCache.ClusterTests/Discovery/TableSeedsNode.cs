@@ -22,7 +22,6 @@ internal sealed class TableSeedsNode : IAsyncDisposable
             $"DistCache:Cluster:Name={ClusterNames.OfThisTest}",
             $"DistCache:Cluster:SharedSecret=the secret of {ClusterNames.OfThisTest}",
             "DistCache:Cluster:Listen=127.0.0.1:0",
-            "DistCache:Cluster:Profile=Fast",
             "DistCache:Cluster:JoinTimeout=1m",
             "DistCache:Replication:Timeout=30s",
             .. settings,

@@ -20,8 +20,7 @@ internal sealed class BlockedPoolTests : ClusterTest
             2,
             NodeHost.ConsoleRole,
             "--DistCache:Replication:ReplicaCount=0",
-            "--DistCache:Replication:OnReadFailure=Miss",
-            "--DistCache:Cluster:Profile=Lan"
+            "--DistCache:Replication:OnReadFailure=Miss"
         );
         await cluster.StartAllAsync();
         var entries = await FillAsync(cluster, CallersPerThread * CommandLoop.FixedPoolThreads, "blocked");

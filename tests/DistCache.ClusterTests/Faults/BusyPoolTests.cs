@@ -25,7 +25,6 @@ internal sealed class BusyPoolTests : ClusterTest
             [
                 "--DistCache:Replication:Timeout=00:00:20",
                 "--DistCache:Replication:ReplicaCount=0",
-                "--DistCache:Cluster:Profile=Lan",
                 $"--DistCache:Cluster:LeanCarrier={isLean}",
                 .. isStrict ? strict : [],
             ]

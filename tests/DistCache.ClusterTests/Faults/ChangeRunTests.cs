@@ -43,6 +43,7 @@ internal sealed class ChangeRunTests : ClusterTest
         var cluster = NewCluster(
             Nodes,
             NodeHost.ConsoleRole,
+            FastProfile,
             $"--DistCache:Memory:SizeLimit={BudgetBytes}",
             "--DistCache:Replication:Timeout=00:00:03"
         );

@@ -13,7 +13,7 @@ internal sealed class ClientRunTests : ClusterTest
     [Test]
     public async Task Clients_ThatAreReplacedTenTimes_MoveNothing_AndAKilledServerLosesNothing()
     {
-        var cluster = NewCluster(Servers + Clients, NodeHost.ConsoleRole, PatientCalls, DebugLog, "--DistCache:Cluster:Profile=Lan");
+        var cluster = NewCluster(Servers + Clients, NodeHost.ConsoleRole, PatientCalls, DebugLog);
         int[] servers = [.. Enumerable.Range(0, Servers)];
         int[] clients = [.. Enumerable.Range(Servers, Clients)];
         await Task.WhenAll(servers.Select(index => cluster.StartAsync(index)));

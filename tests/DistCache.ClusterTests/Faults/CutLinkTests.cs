@@ -18,7 +18,7 @@ internal sealed class CutLinkTests : ClusterTest
     public async Task Cut_UntilEachSideGaveTheOtherUp_EndsAsOneClusterByVersion(int count, params int[] cutOff)
     {
         var network = new SwitchedNetwork(count);
-        var cluster = NewCluster(network, count);
+        var cluster = NewCluster(network, count, FastProfile);
         await cluster.StartAllAsync();
         var entries = await FillAsync(cluster, Keys, "before");
         int[] rest = [.. Enumerable.Range(0, count).Except(cutOff)];
@@ -61,7 +61,7 @@ internal sealed class CutLinkTests : ClusterTest
     public async Task Cut_ForLessThanTheSuspicionMinimum_ChangesNoOwnershipAndLosesNothing()
     {
         var network = new SwitchedNetwork(3);
-        var cluster = NewCluster(network, 3, DebugLog);
+        var cluster = NewCluster(network, 3, FastProfile, DebugLog);
         await cluster.StartAllAsync();
         var entries = await FillAsync(cluster, Keys, "short");
         var writes = Task.CompletedTask;

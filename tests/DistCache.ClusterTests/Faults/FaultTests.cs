@@ -18,7 +18,7 @@ internal sealed class FaultTests : ClusterTest
     [Test]
     public async Task PausedNode_ForLessThanTheSuspicionMinimum_ChangesNoOwnership()
     {
-        var cluster = NewCluster(3, NodeHost.ConsoleRole, DebugLog);
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, FastProfile, DebugLog);
         await cluster.StartAllAsync();
         var entries = await FillAsync(cluster, Keys, "short");
 
@@ -30,7 +30,7 @@ internal sealed class FaultTests : ClusterTest
     [Test]
     public async Task PausedNode_UntilItIsGivenUp_ReturnsInTheSameLifeAndServesWhatIsNew()
     {
-        var cluster = NewCluster(3);
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, FastProfile);
         await cluster.StartAllAsync();
         var entries = await FillAsync(cluster, Keys, "long");
         var before = (await cluster[0].ViewAsync()).Find(Cluster.NameOf(2))!;
@@ -62,7 +62,7 @@ internal sealed class FaultTests : ClusterTest
     [Test]
     public async Task RestartedNode_OnTheSamePortBeforeAnybodyNoticed_IsANewLifeThatHoldsAllAgain()
     {
-        var cluster = NewCluster(3);
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, FastProfile);
         await cluster.StartAllAsync();
         var entries = await FillAsync(cluster, Keys, "fast");
         var former = (await cluster[0].ViewAsync()).Find(Cluster.NameOf(1))!.Incarnation;

@@ -2,6 +2,7 @@ namespace DistCache.ClusterTests;
 
 /// <summary>The application's heap is full for 6 s.</summary>
 [Category("Processes")]
+[Parallelizable]
 internal sealed class FullHeapTests : SavedClusterTest
 {
     private const int LargeValueBytes = 40 << 20;

@@ -11,7 +11,7 @@ internal sealed class KilledNodeTests : ClusterTest
     [Test]
     public async Task KilledNode_LosesNoAcknowledgedWrite_AndIsTakenBackOnTheSamePort()
     {
-        var cluster = NewCluster(3, NodeHost.ConsoleRole, "--DistCache:Cluster:Profile=Lan", "--DistCache:Replication:Timeout=00:00:20");
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, "--DistCache:Replication:Timeout=00:00:20");
         await cluster.StartAllAsync();
         var former = (await cluster[0].ViewAsync()).Find(Cluster.NameOf(1))!.Incarnation;
         var entries = await FillAsync(cluster, Keys, "early");

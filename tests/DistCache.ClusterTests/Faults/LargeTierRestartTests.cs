@@ -22,7 +22,6 @@ internal sealed class LargeTierRestartTests : SavedClusterTest
         var cluster = NewCluster(
             3,
             NodeHost.ConsoleRole,
-            "--DistCache:Cluster:Profile=Lan",
             $"--DistCache:DiskTier:SizeLimit={TierBytes}",
             $"--DistCache:DiskTier:Folder={Path.Combine(Root, Cluster.Self)}"
         );

@@ -34,7 +34,7 @@ internal sealed class LongRunTests : ClusterTest
         var duration = TimeSpan.FromSeconds(RunSettings.Number("DISTCACHE_RUN_SECONDS", 0));
         var seed = RunSettings.Seed();
         var random = new Random(seed);
-        var cluster = NewCluster(Nodes, NodeHost.ConsoleRole, Timeout);
+        var cluster = NewCluster(Nodes, NodeHost.ConsoleRole, FastProfile, Timeout);
         await cluster.StartAllAsync();
         var load = new Load(cluster, RunSettings.Number("DISTCACHE_RUN_KEYS", 20_000), seed);
         load.Start();

@@ -3,6 +3,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Singletons and renewing locks with <c>MajorityLocks</c>, on real processes.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class MajorityLockTests : ClusterTest
 {
     private const string Rule = "--DistCache:Replication:MajorityLocks=true";

@@ -3,7 +3,6 @@ namespace DistCache.ClusterTests;
 /// <summary>Processes that have just joined take copies before they count for the slot map.</summary>
 [Platform(Unix)]
 [Category("Processes")]
-[Parallelizable]
 internal sealed class NewcomerTests : ClusterTest
 {
     private const int Sessions = 100;
@@ -17,7 +16,7 @@ internal sealed class NewcomerTests : ClusterTest
     public async Task FirstNode_KilledAsSoonAsTheOthersAreMembers_TakesNoSessionWithIt()
     {
         // Profile Lan has the longer settle window, 3 s. The sessions must be written within it.
-        var cluster = NewCluster(3, NodeHost.ConsoleRole, "--DistCache:Cluster:Profile=Lan", "--DistCache:Replication:Timeout=00:00:20");
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, "--DistCache:Replication:Timeout=00:00:20");
         await cluster.StartAsync(0);
         var newcomers = Task.WhenAll(cluster.StartAsync(1), cluster.StartAsync(2));
         await cluster.WaitUntilAsync("the others are members", async () => (await cluster[0].ViewAsync()).Alive.Count() == 3);
@@ -37,7 +36,7 @@ internal sealed class NewcomerTests : ClusterTest
     public async Task Newcomer_WhileTheOldInstanceIsPaused_MissesNoStoredEntry()
     {
         // Profile Lan declares the paused node dead only after several seconds.
-        var cluster = NewCluster(2, NodeHost.ConsoleRole, "--DistCache:Cluster:Profile=Lan");
+        var cluster = NewCluster(2, NodeHost.ConsoleRole);
         await cluster.StartAsync(0);
         var value = new string('v', 2_000);
         string[] keys = [.. Enumerable.Range(0, ImportedEntries).Select(static i => $"entry:{i}")];

@@ -12,7 +12,7 @@ internal sealed class PausedFullNodeTests : ClusterTest
     [TestCase(true, Category = "Extended")]
     public async Task OverwrittenKeys_AfterThePause_NeverHaveTheirOldValues(bool isOfRelease03)
     {
-        var cluster = NewCluster(2, NodeHost.ConsoleRole, "--DistCache:Memory:SizeLimit=16MB");
+        var cluster = NewCluster(2, NodeHost.ConsoleRole, FastProfile, "--DistCache:Memory:SizeLimit=16MB");
         await cluster.StartAsync(0);
 
         // Otherwise the entries that this node imports after its pause may evict its old copies before any node has to judge them.

@@ -10,7 +10,7 @@ internal sealed class PausedLeaderTests : ClusterTest
     [Test]
     public async Task Increments_ThatTimedOut_ReplaceNoLaterSet()
     {
-        var cluster = NewCluster(3);
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, FastProfile);
         await StartWithCountersAsync(cluster);
 
         cluster[2].Pause();
@@ -32,6 +32,7 @@ internal sealed class PausedLeaderTests : ClusterTest
         var cluster = NewCluster(
             3,
             NodeHost.ConsoleRole,
+            FastProfile,
             PatientCalls,
             "--DistCache:Replication:ReplicaCount=0",
             "--DistCache:Replication:MinimumMembers=2"

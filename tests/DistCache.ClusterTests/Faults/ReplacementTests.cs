@@ -3,12 +3,12 @@ using System.Security.Cryptography;
 namespace DistCache.ClusterTests;
 
 /// <summary>
-/// Strict instances that are killed and never return under their name and address, as on a platform. Nobody runs a tool. The tests spend
-/// most of their time waiting, so they run side by side.
+/// Strict instances that are killed and never return under their name and address, as on a platform. Nobody runs a tool.
 /// </summary>
 [Platform(Unix)]
 [Category("Processes")]
-[Parallelizable(ParallelScope.All)]
+[Parallelizable]
+[Order(1)]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 internal sealed class ReplacementTests : ClusterTest, IDisposable
 {

@@ -8,7 +8,7 @@ internal sealed class StarvedOwnerTests : ClusterTest
     [Test]
     public async Task Get_OnAStarvedOwnerThatHasMissedTheWrite_ReturnsTheNewValue()
     {
-        var cluster = NewCluster(3, NodeHost.ConsoleRole, "--DistCache:Cluster:Profile=Lan");
+        var cluster = NewCluster(3, NodeHost.ConsoleRole);
         await cluster.StartAllAsync();
         string[] keys = [.. (await FillAsync(cluster, 60, "starved")).Keys];
         await cluster[0].FixPoolAsync();

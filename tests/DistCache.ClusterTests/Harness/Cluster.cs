@@ -3,16 +3,15 @@ using System.Diagnostics;
 namespace DistCache.ClusterTests;
 
 /// <summary>
-/// The node processes of one test, on ports of this machine's loopback or each at its own link of a network, with profile Fast.
+/// The node processes of one test, on ports of this machine's loopback or each at its own link of a network.
 /// <see cref="ClusterTest"/> ends them and shows what they logged.
 /// </summary>
 internal sealed class Cluster : IAsyncDisposable
 {
     /// <summary>
-    /// For a change of profile Fast to be seen and to be over, at the worst: a round of probes in which the fault comes last, (n - 1) x 0.5 s,
-    /// nine times as long at a node that takes itself for slow (13.5 s with four); the longest suspicion, 8 s; the settle window, put off twice,
-    /// 3 s; the rest is for fetching what is owned then. A seed is dialled again, or members are exchanged, within 15 s, and then a window follows.
-    /// That is 30 s where each process gets a processor; a busy machine gets four times as long.
+    /// Long enough for a fault to be noticed and repaired. A round of probes takes a second for each other member, the longest suspicion
+    /// 24 s, and three settle windows 9 s. A seed is dialled again, or members are exchanged, within 15 s. That is about a minute, and a busy
+    /// machine gets twice as long.
     /// </summary>
     public static readonly TimeSpan AgreeTimeout = TimeSpan.FromMinutes(2);
     private const int SwitchedPort = 7_600;
@@ -104,7 +103,6 @@ internal sealed class Cluster : IAsyncDisposable
     public string[] SettingsOf(int index) =>
         [
             "--DistCache:Cluster:Name=cluster-tests",
-            "--DistCache:Cluster:Profile=Fast",
             $"--DistCache:Cluster:NodeName={NameOf(index)}",
             $"--DistCache:Cluster:Listen={_addresses[index]}",
             .. (SeedSource is null ? _addresses : [SeedSource]).Select((address, seed) => $"--DistCache:Cluster:Seeds:{seed}={address}"),

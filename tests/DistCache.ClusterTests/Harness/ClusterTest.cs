@@ -20,6 +20,12 @@ internal abstract class ClusterTest
     /// <summary>For tests that are not about time limits. No call is repeated, so one that fails was not answered at all.</summary>
     public const string PatientCalls = "--DistCache:Replication:Timeout=00:00:10";
 
+    /// <summary>
+    /// For tests that run alone and wait until a node is declared dead. Beside other tests, a process that has just started misses the probes
+    /// of this profile, and is declared dead too.
+    /// </summary>
+    public const string FastProfile = "--DistCache:Cluster:Profile=Fast";
+
     public const string Client = "--DistCache:Cluster:Role=Client";
 
     /// <summary>For tests that read each slot map and each state of a member in the log.</summary>

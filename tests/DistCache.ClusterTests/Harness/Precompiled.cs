@@ -14,6 +14,9 @@ internal static class Precompiled
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
     private static readonly string? Compiler = Environment.GetEnvironmentVariable("DISTCACHE_CROSSGEN");
+
+    /// <summary>A folder in which the compiled libraries outlive this process, so that a second run of the tests finds them.</summary>
+    private static readonly string? KeptImages = Environment.GetEnvironmentVariable("DISTCACHE_IMAGES");
     private static readonly string[] CompiledPrefixes = ["DistCache", "Grpc.", "MessagePack."];
     private static readonly ConcurrentDictionary<string, Lazy<Task<string>>> CopiesByPath = new();
     private static readonly ConcurrentDictionary<string, Lazy<Task<string>>> ImagesByHash = new();
@@ -24,6 +27,20 @@ internal static class Precompiled
         string.IsNullOrEmpty(Compiler)
             ? Task.FromResult(program)
             : CopiesByPath.GetOrAdd(program, static program => new(() => CopyAsync(program))).Value;
+
+    /// <summary>Replaces the libraries of a program that a test has built for itself.</summary>
+    public static async Task ReplaceLibrariesAsync(string folder)
+    {
+        if (string.IsNullOrEmpty(Compiler))
+        {
+            return;
+        }
+
+        foreach (var file in Directory.GetFiles(folder).Where(IsCompiled))
+        {
+            File.Copy(await GetImageAsync(file), file, overwrite: true);
+        }
+    }
 
     public static void Delete()
     {
@@ -36,16 +53,27 @@ internal static class Precompiled
     private static async Task<string> CopyAsync(string program)
     {
         var copy = Folder.Value.CreateSubdirectory($"{Guid.NewGuid():N}").FullName;
-        foreach (var file in Directory.GetFiles(Path.GetDirectoryName(program)!))
+        var folder = Path.GetDirectoryName(program)!;
+        foreach (var file in Directory.GetFiles(folder, "*", SearchOption.AllDirectories))
         {
-            var name = Path.GetFileName(file);
-            var isCompiled =
-                Path.GetExtension(name) == ".dll" && CompiledPrefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal));
-            File.Copy(isCompiled ? await GetImageAsync(file) : file, Path.Combine(copy, name));
+            var name = Path.GetRelativePath(folder, file);
+            if (name.StartsWith(".playwright", StringComparison.Ordinal))
+            {
+                // The browser's driver is large, and no node needs it.
+                continue;
+            }
+
+            var target = new FileInfo(Path.Combine(copy, name));
+            target.Directory!.Create();
+            File.Copy(IsCompiled(file) ? await GetImageAsync(file) : file, target.FullName);
         }
 
         return Path.Combine(copy, Path.GetFileName(program));
     }
+
+    private static bool IsCompiled(string file) =>
+        Path.GetExtension(file) == ".dll"
+        && CompiledPrefixes.Any(prefix => Path.GetFileName(file).StartsWith(prefix, StringComparison.Ordinal));
 
     /// <summary>Several programs have the same libraries, and each library is compiled once.</summary>
     private static Task<string> GetImageAsync(string assembly) =>
@@ -55,7 +83,14 @@ internal static class Precompiled
 
     private static async Task<string> CompileAsync(string assembly, string hash)
     {
-        var image = Path.Combine(Folder.Value.CreateSubdirectory(hash).FullName, Path.GetFileName(assembly));
+        var images = string.IsNullOrEmpty(KeptImages) ? Folder.Value : Directory.CreateDirectory(KeptImages);
+        var image = Path.Combine(images.FullName, $"{hash}.dll");
+        if (File.Exists(image))
+        {
+            return image;
+        }
+
+        var unfinished = Path.Combine(images.CreateSubdirectory(hash).FullName, Path.GetFileName(assembly));
         string[] referenced =
         [
             RuntimeEnvironment.GetRuntimeDirectory(),
@@ -68,12 +103,13 @@ internal static class Precompiled
         [
             assembly,
             "--optimize",
-            $"--out:{image}",
+            $"--out:{unfinished}",
             "--opt-cross-module:*",
             "--non-local-generics-module:*",
             .. referenced.Select(static folder => $"--reference:{Path.Combine(folder, "*.dll")}"),
         ];
         (await ChildProcess.RunAsync(Compiler!, arguments, timeout: Patience)).EnsureSuccess();
+        File.Move(unfinished, image);
         return image;
     }
 }

@@ -3,16 +3,16 @@ namespace DistCache.ClusterTests;
 /// <summary>Nodes that reach each other only through proxies which understand HTTP/2.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class MeshTests : ClusterTest
 {
     private const string Secret = "--DistCache:Cluster:SharedSecret=the secret of this cluster";
     private const string WrongSecret = "--DistCache:Cluster:SharedSecret=the secret of another one";
-    private const string Lan = "--DistCache:Cluster:Profile=Lan";
 
     [Test]
     public async Task Nodes_BehindHaProxy_ShareEntriesRefuseAStrangerAndSurviveACrash()
     {
-        var cluster = NewCluster(3, NodeHost.ConsoleRole, Secret, PatientCalls, Lan);
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, Secret, PatientCalls);
         await using var first = await HaProxy.StartAsync(cluster.AddressOf(0));
         await using var second = await HaProxy.StartAsync(cluster.AddressOf(1));
         await cluster.StartAsync(0, null, Behind(first, seed: first));
@@ -40,7 +40,7 @@ internal sealed class MeshTests : ClusterTest
     [Test]
     public async Task Node_WhoseFurtherChannelsAreDenied_IsDegradedAndSaysWhy()
     {
-        var cluster = NewCluster(2, NodeHost.ConsoleRole, Lan);
+        var cluster = NewCluster(2, NodeHost.ConsoleRole);
         await using var proxy = await HaProxy.StartAsync(cluster.AddressOf(0), "http-request deny if { srv_conn(distcache/node) ge 1 }");
         await cluster.StartAsync(0, null, Behind(proxy, seed: proxy));
 

@@ -4,6 +4,7 @@ namespace DistCache.ClusterTests;
 
 /// <summary>Processes that keep their entries on disk.</summary>
 [Category("Processes")]
+[Parallelizable]
 internal sealed class PersistenceTests : SavedClusterTest
 {
     private const int Keys = 3_000;

@@ -9,6 +9,7 @@ namespace DistCache.ClusterTests;
 /// <summary>The sample of <c>docs/aspire.md</c>, with Aspire's real orchestrator and dashboard.</summary>
 [Platform("Linux")]
 [Category("Processes")]
+[Category("Extended")]
 [Parallelizable]
 internal sealed partial class AspireTests
 {
@@ -20,7 +21,7 @@ internal sealed partial class AspireTests
     [Test]
     public async Task AppHost_WithThreeReplicas_FormsOneClusterThatTheDashboardShows()
     {
-        await using var chromium = await Chromium.StartAsync();
+        await using var context = await (await Chromium.GetAsync()).NewContextAsync();
         await AspireSample.BuildAsync();
         await using var sample = new AspireSample();
         var login = await sample.ReadLoginAddressAsync();
@@ -28,7 +29,7 @@ internal sealed partial class AspireTests
         await WaitForOneClusterAsync(sample);
         await AssertNoteIsSharedAsync(sample);
         await WaitForSpansAsync(login, sample.ApiKey, "distcache set", "distcache get", "distcache answer");
-        Assert.That(await ReadMeasuredNodesAsync(await chromium.Browser.NewPageAsync(), login), Is.EquivalentTo(sample.Nodes));
+        Assert.That(await ReadMeasuredNodesAsync(await context.NewPageAsync(), login), Is.EquivalentTo(sample.Nodes));
 
         Assert.That(sample.Processes.FindRunning(), Has.Length.GreaterThan(AspireSample.Replicas));
         await sample.StopAsync();

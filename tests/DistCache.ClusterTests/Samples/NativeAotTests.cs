@@ -2,6 +2,7 @@ namespace DistCache.ClusterTests;
 
 /// <summary>The README's application works as a native program, with Strict and therefore with TLS from the secret.</summary>
 [Category("Processes")]
+[Category("Extended")]
 internal sealed class NativeAotTests
 {
     [Test]

@@ -5,6 +5,7 @@ namespace DistCache.ClusterTests;
 /// <summary>New web projects that use the library in both ways in which others can: as a package and as a project in a clone.</summary>
 [Category("Processes")]
 [Parallelizable]
+[Order(1)]
 internal sealed class PackageTests
 {
     /// <summary>Completes the application in tests/release, which refers to no container by itself.</summary>

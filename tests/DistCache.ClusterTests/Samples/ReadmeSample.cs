@@ -49,11 +49,22 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
         }
         """;
 
+    private static readonly Lazy<ReadmeSample> LazyShared = new(static () => new());
+    private static readonly Lazy<Task> SharedBuild = new(static async () =>
+    {
+        await DotNet.BuildAsync(Shared.WriteProject(program: null), Shared.ContentRoot);
+        await Precompiled.ReplaceLibrariesAsync(Shared.ContentRoot);
+        Shared.SetWritable(false);
+    });
+
     public ReadmeSample()
         : this($"""<Reference Include="DistCache" HintPath="{typeof(DistCacheOptions).Assembly.Location}" />""") { }
 
     private readonly DirectoryInfo _project = Directory.CreateTempSubdirectory("distcache-readme-");
     private bool _isNative;
+
+    /// <summary>One build of the unchanged sample for all fixtures. Await <see cref="BuildSharedAsync"/> first.</summary>
+    public static ReadmeSample Shared => LazyShared.Value;
 
     /// <summary>What the instances run, in the folder that is their content root.</summary>
     public string Assembly => Path.Combine(ContentRoot, $"{AssemblyName}.dll");
@@ -62,6 +73,16 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
     public string[] Command => _isNative ? [Path.Combine(ContentRoot, AssemblyName)] : [Programs.DotNet, Assembly];
 
     public string ContentRoot => Path.Combine(_project.FullName, "app");
+
+    public static Task BuildSharedAsync() => SharedBuild.Value;
+
+    public static void DeleteShared()
+    {
+        if (LazyShared.IsValueCreated)
+        {
+            Shared.Dispose();
+        }
+    }
 
     /// <summary>The README's only block of this language that contains the text.</summary>
     public static string BlockOf(string language, string text)

@@ -9,15 +9,11 @@ internal sealed class ReadmeSampleTests
 {
     private const int Visitors = 20;
 
-    private readonly ReadmeSample _sample = new();
     private readonly List<SampleInstance> _instances = [];
     private HttpClient _browser = null!;
 
     [OneTimeSetUp]
-    public Task BuildSampleAsync() => _sample.BuildAsync();
-
-    [OneTimeTearDown]
-    public void DeleteSample() => _sample.Dispose();
+    public Task BuildSampleAsync() => ReadmeSample.BuildSharedAsync();
 
     [SetUp]
     public void OpenBrowser() => _browser = NewBrowser();
@@ -102,13 +98,17 @@ internal sealed class ReadmeSampleTests
 
     private async Task<SampleInstance> StartAsync()
     {
-        var instance = await SampleInstance.StartAsync(_sample, _instances.FirstOrDefault());
+        var instance = await SampleInstance.StartAsync(ReadmeSample.Shared, _instances.FirstOrDefault());
         _instances.Add(instance);
         return instance;
     }
 
     private string[] FilesOfContentRoot() =>
-        [.. Directory.GetFileSystemEntries(_sample.ContentRoot, "*", SearchOption.AllDirectories).Order(StringComparer.Ordinal)];
+        [
+            .. Directory
+                .GetFileSystemEntries(ReadmeSample.Shared.ContentRoot, "*", SearchOption.AllDirectories)
+                .Order(StringComparer.Ordinal),
+        ];
 
     private Task LogInAsync(SampleInstance instance, string name, HttpClient? browser = null) =>
         SampleInstance.ReadAsync((browser ?? _browser).PostAsync($"{instance.Url}/login/{name}", content: null));

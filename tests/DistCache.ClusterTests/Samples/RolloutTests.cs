@@ -9,12 +9,11 @@ namespace DistCache.ClusterTests;
 /// </summary>
 [Category("Processes")]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Parallelizable]
 internal sealed class RolloutTests : IDisposable
 {
     private const int Visitors = 4;
     private const int VisitsOfAStep = 100;
-
-    private static ReadmeSample _sample = null!;
 
     private readonly string _seeds = Path.GetTempFileName();
     private readonly HttpClient _probe = new();
@@ -22,12 +21,10 @@ internal sealed class RolloutTests : IDisposable
     private volatile SampleInstance[] _instances = [];
     private Task[] _visitors = [];
     private int _visits;
+    private volatile int _awaitedVisits;
 
     [OneTimeSetUp]
-    public static Task BuildSampleAsync() => (_sample = new()).BuildAsync();
-
-    [OneTimeTearDown]
-    public static void DeleteSample() => _sample.Dispose();
+    public static Task BuildSampleAsync() => ReadmeSample.BuildSharedAsync();
 
     [TearDown]
     public async Task EndProcessesAsync()
@@ -84,7 +81,11 @@ internal sealed class RolloutTests : IDisposable
     private async Task<SampleInstance> StartAsync(string[] settings)
     {
         string[] all = [$"Cluster:Seeds:0=file:{_seeds}", "Cluster:JoinTimeout=30s", "Replication:Timeout=20s", .. settings];
-        var instance = await SampleInstance.StartAsync(_sample, first: null, [.. all.Select(static setting => $"--DistCache:{setting}")]);
+        var instance = await SampleInstance.StartAsync(
+            ReadmeSample.Shared,
+            first: null,
+            [.. all.Select(static setting => $"--DistCache:{setting}")]
+        );
         _instances = [.. _instances, instance];
         await File.WriteAllLinesAsync($"{_seeds}.new", _instances.Select(static listed => listed.Address));
         File.Move($"{_seeds}.new", _seeds, overwrite: true);
@@ -142,14 +143,14 @@ internal sealed class RolloutTests : IDisposable
             }
 
             // Leaves processor time for the instance that is starting.
-            await Task.Delay(20);
+            await Task.Delay(Volatile.Read(ref _visits) < _awaitedVisits ? 20 : 500);
         }
     }
 
     private async Task WaitForVisitsAsync()
     {
-        var target = Volatile.Read(ref _visits) + VisitsOfAStep;
-        await Wait.UntilAsync(() => Volatile.Read(ref _visits) >= target || _visitors.Any(static visitor => visitor.IsCompleted));
+        _awaitedVisits = Volatile.Read(ref _visits) + VisitsOfAStep;
+        await Wait.UntilAsync(() => Volatile.Read(ref _visits) >= _awaitedVisits || _visitors.Any(static visitor => visitor.IsCompleted));
         await Task.WhenAll(_visitors.Where(static visitor => visitor.IsCompleted));
     }
 

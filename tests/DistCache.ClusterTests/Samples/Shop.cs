@@ -10,7 +10,7 @@ internal sealed class Shop : IAsyncDisposable
     /// <param name="arguments">Settings, such as <c>--WriteBehind=true</c>.</param>
     public Shop(params string[] arguments)
     {
-        string[] shop = [Programs.DotNet, RepositoryRoot.ProgramOf("samples/WebApp"), "--urls", "http://127.0.0.1:0", .. arguments];
+        string[] shop = [Programs.DotNet, TestRun.ShopProgram, "--urls", "http://127.0.0.1:0", .. arguments];
 
         // These tests are not about time limits.
         var options = new ProcessOptions { Environment = { ["DistCache__Replication__Timeout"] = "00:00:20" } };

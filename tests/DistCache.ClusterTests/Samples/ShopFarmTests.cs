@@ -20,11 +20,11 @@ internal sealed class ShopFarmTests
     [Test]
     public async Task Visitor_StaysSignedInAndGetsPushes_AfterAKillAndAfterARestartOfAllInstances()
     {
-        await using var chromium = await Chromium.StartAsync();
+        var chromium = await Chromium.GetAsync();
         await using var shop = new Shop();
         var url = await shop.WaitForUrlAsync();
         using var stranger = new HttpClient { BaseAddress = new Uri(url), DefaultRequestHeaders = { { "X-Shop-Control", "1" } } };
-        await using var context = await chromium.Browser.NewContextAsync();
+        await using var context = await chromium.NewContextAsync();
         context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
         var problems = new ConcurrentQueue<string>();
         context.WebError += (_, error) => problems.Enqueue(error.Error);

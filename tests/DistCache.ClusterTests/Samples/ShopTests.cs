@@ -13,6 +13,8 @@ namespace DistCache.ClusterTests;
 /// <summary>The sample shop in a real browser: a Chromium that is on the PATH, or the one that the environment variable CHROMIUM names.</summary>
 [Platform(ClusterTest.Unix)]
 [Category("Processes")]
+[Parallelizable]
+[Order(1)]
 internal sealed class ShopTests
 {
     private const string Prices = ".till .price";
@@ -20,12 +22,12 @@ internal sealed class ShopTests
     [Test]
     public async Task Price_ThatOneVisitorChanges_IsSeenAtAllInstances()
     {
-        await using var chromium = await Chromium.StartAsync();
+        var chromium = await Chromium.GetAsync();
         await using var shop = new Shop();
         var url = await shop.WaitForUrlAsync();
 
-        await ChangePriceAsync(chromium.Browser, url, ColorScheme.Light, width: 1280, "€2.40", "€2.50");
-        await ChangePriceAsync(chromium.Browser, url, ColorScheme.Dark, width: 390, "€2.50", "€2.60");
+        await ChangePriceAsync(chromium, url, ColorScheme.Light, width: 1280, "€2.40", "€2.50");
+        await ChangePriceAsync(chromium, url, ColorScheme.Dark, width: 390, "€2.50", "€2.60");
     }
 
     [Test]
@@ -52,10 +54,10 @@ internal sealed class ShopTests
     [Test]
     public async Task Instance_ThatAVisitorKillsAndRestarts_LeavesAndRejoinsOnTheDashboard()
     {
-        await using var chromium = await Chromium.StartAsync();
+        var chromium = await Chromium.GetAsync();
         await using var shop = new Shop();
         var url = await shop.WaitForUrlAsync();
-        await using var context = await chromium.Browser.NewContextAsync();
+        await using var context = await chromium.NewContextAsync();
         context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
         var page = await context.NewPageAsync();
         await page.GotoAsync(url);
@@ -96,13 +98,13 @@ internal sealed class ShopTests
     [Test]
     public async Task CachedPage_ThatAnOperatorRemovesOnTheDashboard_IsMadeAgain_ButNotForAnotherSite()
     {
-        await using var chromium = await Chromium.StartAsync();
+        var chromium = await Chromium.GetAsync();
         await using var shop = new Shop();
         var url = await shop.WaitForUrlAsync();
         using var visitor = new HttpClient { BaseAddress = new Uri(url) };
         foreach (var width in (int[])[1_280, 390])
         {
-            await using var context = await chromium.Browser.NewContextAsync(
+            await using var context = await chromium.NewContextAsync(
                 new()
                 {
                     ViewportSize = new() { Width = width, Height = 800 },
@@ -159,10 +161,10 @@ internal sealed class ShopTests
     [Test]
     public async Task Page_ShowsTheFeaturePickerMovingAfterAKill_AndExplainsTheRateLimit()
     {
-        await using var chromium = await Chromium.StartAsync();
+        var chromium = await Chromium.GetAsync();
         await using var shop = new Shop();
         var url = await shop.WaitForUrlAsync();
-        await using var context = await chromium.Browser.NewContextAsync();
+        await using var context = await chromium.NewContextAsync();
         context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
         var (dashboard, page) = (await context.NewPageAsync(), await context.NewPageAsync());
         await dashboard.GotoAsync($"{url}/distcache");

@@ -6,6 +6,7 @@ namespace DistCache.ClusterTests;
 /// Starts three servers with the variables of the files in samples/Server, each in a network namespace of its own. The test supplies what
 /// the orchestrator would: the addresses of the seeds, the volumes, the pods' names and the secrets.
 /// </summary>
+[Parallelizable]
 internal sealed class ServerManifestTests : ServerTest
 {
     private static readonly int[] Hosts = [0, 1, 2];

@@ -116,7 +116,6 @@ internal sealed class StrictServerTests : ServerTest
     private async Task<ServerProcess[]> ServeSettledAsync(params string[] names)
     {
         WriteFile("peer", DistCacheSecrets.Create());
-        Variables["DistCache__Cluster__Profile"] = "Fast";
         var first = await ServeAsync($"{Strict} --node-name {names[0]}");
         ServerProcess[] servers =
         [

@@ -53,8 +53,7 @@ internal sealed class MixedClientTests : ClusterTest
         await cluster.WaitUntilAgreedAsync(areAllOwners: false);
         await AssertHoldsAsync(cluster, entries);
 
-        // Both releases log only the first fault of each seed. With the profile Fast, that can be a time-out of the cold process.
-        await cluster.StartAsync(1, old, "--DistCache:Cluster:Profile=Lan");
+        await cluster.StartAsync(1, old);
         await cluster.WaitUntilAsync("this build refuses the earlier release, and says why", () =>
             cluster[0]
                 .Errors.Split('\n')
@@ -73,7 +72,7 @@ internal sealed class MixedClientTests : ClusterTest
     [Test]
     public async Task Client_ThatWasPausedDuringARollBack_DoesNotReturn()
     {
-        var cluster = NewCluster(3, NodeHost.ConsoleRole, PatientCalls, MixedClusters.FastProfile);
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, PatientCalls);
         await cluster.StartAsync(0);
         await cluster.StartAsync(2, null, Client);
         await cluster.WaitUntilAgreedAsync(areAllOwners: false);

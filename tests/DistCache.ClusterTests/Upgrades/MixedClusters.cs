@@ -5,9 +5,6 @@ namespace DistCache.ClusterTests;
 /// <summary>The questions that several upgrade tests ask of a cluster. Its second node must run this build.</summary>
 internal static class MixedClusters
 {
-    /// <summary>For tests that wait until a failure is detected.</summary>
-    public const string FastProfile = "--DistCache:Cluster:Profile=Fast";
-
     /// <summary>A hash tag. All keys and locks whose names begin with it have these owners.</summary>
     public static async Task<string> FindHashTagAsync(this Cluster cluster, int leader, int replica)
     {

@@ -33,7 +33,6 @@ internal sealed class MixedDnsSplitTests : ClusterTest, IDisposable
             network,
             3,
             PatientCalls,
-            MixedClusters.FastProfile,
             "--DistCache:Strict=true",
             $"--DistCache:Cluster:SharedSecret={DistCacheSecrets.Create()}"
         );

@@ -46,7 +46,6 @@ internal sealed class MixedFeatureTests : IDisposable
             FeatureNode.Role,
             network: null,
             ClusterTest.PatientCalls,
-            "--DistCache:Cluster:Profile=Lan",
             "--DistCache:Hybrid:MaximumWait=10m",
             "--DistCache:Strict=true",
             $"--DistCache:Secret={_secret}",

@@ -72,7 +72,8 @@ internal static class ReleasedNode
             Directory.Move(unfinished, folder);
         }
 
-        return await Precompiled.GetAsync(Path.Combine(folder, $"{Name}.dll"));
+        // The tests start a release too seldom for a ReadyToRun copy to pay.
+        return Path.Combine(folder, $"{Name}.dll");
     }
 
     /// <summary>The texts of the program's project, by file name.</summary>

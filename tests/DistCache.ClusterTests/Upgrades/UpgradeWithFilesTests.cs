@@ -52,7 +52,7 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
     [Category("Extended")]
     public async Task Node_ThatReturnsToARunningClusterWithRelease02_SetsItsFilesAside()
     {
-        var cluster = NewSavedCluster(3, LongJoin, MixedClusters.FastProfile);
+        var cluster = NewSavedCluster(3, LongJoin);
         await StartMixedAsync(cluster, "0.2");
         var contents = await WriteRoundAsync(cluster);
         await WaitForDiskAsync(cluster);

@@ -2,8 +2,11 @@ using Microsoft.Playwright;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>A real browser: the Chromium on the PATH, or the one that the environment variable CHROMIUM names.</summary>
-internal sealed class Chromium : IAsyncDisposable
+/// <summary>
+/// A real browser: the Chromium on the PATH, or the one that the environment variable CHROMIUM names. All tests share one process. Each
+/// opens contexts of its own, which share neither cookies nor a cache, and disposes them.
+/// </summary>
+internal static class Chromium
 {
     /// <summary>For whatever a page shows in the end.</summary>
     public const float PatienceMilliseconds = 120_000;
@@ -11,7 +14,8 @@ internal sealed class Chromium : IAsyncDisposable
     /// <summary>Where to put pictures of the pages, for those who work on their looks.</summary>
     private static readonly string? Pictures = Environment.GetEnvironmentVariable("DISTCACHE_PICTURES");
 
-    private static readonly string[] Names = ["chromium", "chromium-browser", "google-chrome"];
+    /// <summary>The first has no window of its own to draw for each context, and so needs much less processor time.</summary>
+    private static readonly string[] Names = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
 
     /// <summary>So that it asks nothing of the network.</summary>
     private static readonly string[] Switches =
@@ -24,32 +28,10 @@ internal sealed class Chromium : IAsyncDisposable
         "--disable-sync",
     ];
 
-    private readonly IPlaywright _playwright;
-
-    private Chromium(IPlaywright playwright, IBrowser browser) => (_playwright, Browser) = (playwright, browser);
-
-    public IBrowser Browser { get; }
+    private static readonly Lazy<Task<(IPlaywright Driver, IBrowser Browser)>> Launch = new(LaunchAsync);
 
     /// <summary>Ends the test as ignored where there is none.</summary>
-    public static async Task<Chromium> StartAsync()
-    {
-        var program = Environment.GetEnvironmentVariable("CHROMIUM") is { Length: > 0 } named
-            ? named
-            : Names.Select(static name => Programs.Find(name)).FirstOrDefault(static path => path is not null)
-                ?? throw Programs.Missing("chromium", "It is not on the PATH, and CHROMIUM names none.");
-        var playwright = await Playwright.CreateAsync();
-        return new Chromium(
-            playwright,
-            await playwright.Chromium.LaunchAsync(
-                new()
-                {
-                    ExecutablePath = program,
-                    Args = Switches,
-                    Timeout = PatienceMilliseconds,
-                }
-            )
-        );
-    }
+    public static async Task<IBrowser> GetAsync() => (await Launch.Value).Browser;
 
     public static async Task TakePictureAsync(IPage page, string name)
     {
@@ -59,9 +41,29 @@ internal sealed class Chromium : IAsyncDisposable
         }
     }
 
-    public async ValueTask DisposeAsync()
+    public static async Task CloseAsync()
     {
-        await Browser.DisposeAsync();
-        _playwright.Dispose();
+        if (Launch is { IsValueCreated: true, Value.IsCompletedSuccessfully: true })
+        {
+            var (driver, browser) = await Launch.Value;
+            await browser.DisposeAsync();
+            driver.Dispose();
+        }
+    }
+
+    private static async Task<(IPlaywright, IBrowser)> LaunchAsync()
+    {
+        var program = Environment.GetEnvironmentVariable("CHROMIUM") is { Length: > 0 } named
+            ? named
+            : Names.Select(static name => Programs.Find(name)).FirstOrDefault(static path => path is not null)
+                ?? throw Programs.Missing("chromium", "It is not on the PATH, and CHROMIUM names none.");
+        var driver = await Playwright.CreateAsync();
+        var options = new BrowserTypeLaunchOptions
+        {
+            ExecutablePath = program,
+            Args = Switches,
+            Timeout = PatienceMilliseconds,
+        };
+        return (driver, await driver.Chromium.LaunchAsync(options));
     }
 }

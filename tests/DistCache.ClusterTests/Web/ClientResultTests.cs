@@ -10,7 +10,7 @@ internal sealed class ClientResultTests : ClusterTest
     [Test]
     public async Task ClientResult_WhoseNodeIsKilledOrPausedUntilDeclaredDead_ThrowsIOExceptionAndTheHubGoesOn([Values] bool isKilled)
     {
-        var cluster = NewCluster(3, FarmNode.Role);
+        var cluster = NewCluster(3, FarmNode.Role, FastProfile);
         await cluster.StartAllAsync();
         await using var caller = await HubClient.ConnectAsync(cluster.UrlOf(0));
         await using var thinker = await HubClient.ConnectAsync(cluster.UrlOf(Victim));

@@ -47,8 +47,8 @@ internal sealed class DashboardHistoryTests
         await SkipAsync(TimeSpan.FromSeconds(10));
         await SkipAsync(TimeSpan.FromMinutes(5));
 
-        await using var chromium = await Chromium.StartAsync();
-        await using var context = await chromium.Browser.NewContextAsync(
+        var chromium = await Chromium.GetAsync();
+        await using var context = await chromium.NewContextAsync(
             new()
             {
                 ViewportSize = new() { Width = width, Height = 1_000 },

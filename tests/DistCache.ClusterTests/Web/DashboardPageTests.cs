@@ -21,13 +21,13 @@ internal sealed class DashboardPageTests : ClusterTest
     [Test]
     public async Task Dashboard_NodeIsKilled_ShowsItDead()
     {
-        await using var chromium = await Chromium.StartAsync();
+        var chromium = await Chromium.GetAsync();
         var cluster = NewCluster(3, NodeHost.WebRole, PatientCalls, "--environment=Development");
         await cluster.StartAllAsync();
         await FillAsync(cluster, 300, "key");
         await cluster[0].SetAsync(Markup, "value");
 
-        await using var context = await chromium.Browser.NewContextAsync(
+        await using var context = await chromium.NewContextAsync(
             new()
             {
                 ColorScheme = ColorScheme.Light,
@@ -76,11 +76,11 @@ internal sealed class DashboardPageTests : ClusterTest
     [TestCase(390, true)]
     public async Task Bar_WhenAnotherNodeAndThenThePagesOwnNodeFail_SaysSoInView(int width, bool ownNodeHangs)
     {
-        await using var chromium = await Chromium.StartAsync();
+        var chromium = await Chromium.GetAsync();
         var cluster = NewCluster(2, NodeHost.WebRole, PatientCalls, "--environment=Development");
         await cluster.StartAllAsync();
         await FillAsync(cluster, 50, "key");
-        await using var context = await chromium.Browser.NewContextAsync(
+        await using var context = await chromium.NewContextAsync(
             new()
             {
                 ViewportSize = new() { Width = width, Height = 600 },
@@ -142,8 +142,8 @@ internal sealed class DashboardPageTests : ClusterTest
         var member = new MemberPicture("node-1", "10.0.0.1:7600", "", "Alive", 1, 0.5, Status: null) { IsOwner = true };
         var picture = new ClusterPicture("shop", "node-1", 2, [member, member with { Name = "node-2", IsSilent = true }], []);
 
-        await using var chromium = await Chromium.StartAsync();
-        await using var context = await chromium.Browser.NewContextAsync();
+        var chromium = await Chromium.GetAsync();
+        await using var context = await chromium.NewContextAsync();
         context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
         var page = await context.NewPageAsync();
         await page.GotoAsync($"{application.Urls.Single()}/distcache");
@@ -172,8 +172,8 @@ internal sealed class DashboardPageTests : ClusterTest
         await hybrid.SetAsync($"product:1{Markup}", Markup);
 
         await using var nginx = await Nginx.StartAsync(application.Urls.Single());
-        await using var chromium = await Chromium.StartAsync();
-        await using var context = await chromium.Browser.NewContextAsync(
+        var chromium = await Chromium.GetAsync();
+        await using var context = await chromium.NewContextAsync(
             new()
             {
                 ViewportSize = new() { Width = 1280, Height = 900 },
@@ -240,8 +240,8 @@ internal sealed class DashboardPageTests : ClusterTest
         await using var application = builder.Build();
         application.MapDistCacheDashboard(configure: options => options.ShowKeys = showsKeys);
         await application.StartAsync();
-        await using var chromium = await Chromium.StartAsync();
-        await using var context = await chromium.Browser.NewContextAsync();
+        var chromium = await Chromium.GetAsync();
+        await using var context = await chromium.NewContextAsync();
         context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
         var page = await context.NewPageAsync();
         await page.GotoAsync($"{application.Urls.Single()}/distcache");
@@ -268,8 +268,8 @@ internal sealed class DashboardPageTests : ClusterTest
         string[] keys = [.. Enumerable.Range(0, 40).Select(static i => $"key:{i}")];
         await cluster[0].SetAsync(keys, "value");
 
-        await using var chromium = await Chromium.StartAsync();
-        await using var context = await chromium.Browser.NewContextAsync();
+        var chromium = await Chromium.GetAsync();
+        await using var context = await chromium.NewContextAsync();
         context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
         var page = await context.NewPageAsync();
         var problems = new ConcurrentQueue<string>();
@@ -350,8 +350,8 @@ internal sealed class DashboardPageTests : ClusterTest
         await using var application = builder.Build();
         application.MapDistCacheDashboard();
         await application.StartAsync();
-        await using var chromium = await Chromium.StartAsync();
-        await using var context = await chromium.Browser.NewContextAsync(
+        var chromium = await Chromium.GetAsync();
+        await using var context = await chromium.NewContextAsync(
             new()
             {
                 ColorScheme = ColorScheme.Light,

@@ -74,7 +74,7 @@ internal sealed class SignInFaultTests : ClusterTest
 
     private async Task<Cluster> StartAsync()
     {
-        var cluster = NewCluster(3, FarmNode.Role);
+        var cluster = NewCluster(3, FarmNode.Role, FastProfile);
         await cluster.StartAllAsync();
         return cluster;
     }

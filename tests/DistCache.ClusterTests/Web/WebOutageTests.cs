@@ -99,7 +99,7 @@ internal sealed class WebOutageTests : ClusterTest
     [Test]
     public async Task Session_WhoseOwnersAreDeclaredDead_IsReplacedOnlyByUseSession()
     {
-        var cluster = NewCluster(3, NodeHost.WebRole, $"--{NodeHost.KeyFolder}={_keyFolder.FullName}");
+        var cluster = NewCluster(3, NodeHost.WebRole, FastProfile, $"--{NodeHost.KeyFolder}={_keyFolder.FullName}");
         await cluster.StartAllAsync();
         var cookies = await Task.WhenAll(Enumerable.Range(0, 2 * Count).Select(i => BeginSessionAsync(cluster, $"name-{i}")));
         await cluster.WaitUntilSafeAsync();
@@ -150,7 +150,7 @@ internal sealed class WebOutageTests : ClusterTest
     /// <summary>With profile Lan a single node declares a silent one dead after 24 s; then it is alone, and what it never had does not exist.</summary>
     private async Task<Cluster> StartAsync()
     {
-        var cluster = NewCluster(3, NodeHost.WebRole, "--DistCache:Cluster:Profile=Lan", $"--{NodeHost.KeyFolder}={_keyFolder.FullName}");
+        var cluster = NewCluster(3, NodeHost.WebRole, $"--{NodeHost.KeyFolder}={_keyFolder.FullName}");
         await cluster.StartAllAsync();
         return cluster;
     }

@@ -5,6 +5,7 @@ namespace DistCache.ClusterTests;
 /// <summary>The library in a Windows program. Like Windows, wine neither deletes nor renames a file that is open.</summary>
 [Platform("Linux")]
 [Category("Processes")]
+[Category("Extended")]
 [Parallelizable]
 internal sealed class WineTests
 {

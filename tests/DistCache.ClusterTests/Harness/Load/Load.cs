@@ -14,9 +14,6 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
 
     private const int KeysPerRead = 500;
 
-    private const int BurstMilliseconds = 20;
-    private const int BurstPeriodMilliseconds = 100;
-
     private const double RemoveRatio = 0.10;
     private const double SetRatio = 0.45;
 
@@ -26,6 +23,7 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
     private readonly ConcurrentQueue<double> _readMilliseconds = new();
     private readonly ConcurrentQueue<FailedCall> _failures = new();
     private readonly CancellationTokenSource _stop = new();
+    private readonly Bursts _bursts = new();
     private Task _callers = Task.CompletedTask;
     private long _started;
     private long _sequence;
@@ -33,8 +31,8 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
     private long _reads;
 
     /// <summary>
-    /// All callers call for 20 ms, and then rest for 80 ms. This is for tests that start many processes, because a process starts several
-    /// times more slowly beside callers that never rest.
+    /// The callers call in <see cref="Bursts"/>. This is for tests that start many processes, because a process starts several times more
+    /// slowly beside callers that never rest.
     /// </summary>
     public bool RunsInBursts { get; init; }
 
@@ -52,7 +50,8 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
     public void Start()
     {
         _started = Stopwatch.GetTimestamp();
-        _callers = Task.WhenAll(Enumerable.Range(0, Callers).Select(caller => Task.Run(() => CallAsync(caller))));
+        var pacing = RunsInBursts ? _bursts.RunAsync(() => _underWay.Sum() > 0, _stop.Token) : Task.CompletedTask;
+        _callers = Task.WhenAll(Enumerable.Range(0, Callers).Select(caller => Task.Run(() => CallAsync(caller))).Append(pacing));
     }
 
     /// <summary>No further call goes through this node; those that are under way go on.</summary>
@@ -123,12 +122,7 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
         var own = _histories.Where((_, key) => key % Callers == caller).ToArray();
         while (!_stop.IsCancellationRequested)
         {
-            var phase = (int)(Elapsed.TotalMilliseconds % BurstPeriodMilliseconds);
-            if (RunsInBursts && phase >= BurstMilliseconds)
-            {
-                await Task.Delay(BurstPeriodMilliseconds - phase);
-            }
-
+            await _bursts.Rest;
             var nodes = cluster.Running.Where(index => !_away.ContainsKey(index)).ToArray();
             if (nodes.Length == 0)
             {
