@@ -8,6 +8,7 @@ namespace DistCache.Tests.Architecture;
 /// ban without any message: a list that the analyzer does not get, a misspelled symbol, and too wide an exemption in .editorconfig.
 /// </summary>
 [Category("Slow")]
+[Category("Untimed")]
 internal sealed class BannedSymbolsTests
 {
     [Test]

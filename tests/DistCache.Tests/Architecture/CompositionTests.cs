@@ -3,6 +3,7 @@ using DistCache.Engine;
 namespace DistCache.Tests.Architecture;
 
 [Category("Slow")]
+[Category("Untimed")]
 internal sealed class CompositionTests
 {
     private static readonly string[] CompositionRoot =

@@ -6,6 +6,7 @@ namespace DistCache.Tests.Architecture;
 
 /// <summary>Work that no caller awaits starts only in <c>DistCache/Guarding</c>.</summary>
 [Category("Slow")]
+[Category("Untimed")]
 internal sealed class GuardRuleTests
 {
     [Test]

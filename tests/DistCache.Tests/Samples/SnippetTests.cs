@@ -6,6 +6,7 @@ namespace DistCache.Tests.Samples;
 
 /// <summary>Every block of C# in the manual compiles: as part of a web application here, or word for word in a test or a sample.</summary>
 [Category("Slow")]
+[Category("Untimed")]
 internal sealed class SnippetTests
 {
     /// <summary>The imports that an editor would add, and what the pages assume that the reader's application has.</summary>

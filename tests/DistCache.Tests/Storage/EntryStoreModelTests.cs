@@ -8,6 +8,7 @@ namespace DistCache.Tests.Storage;
 /// Random operations on a tier and on a plain dictionary. The tier may forget what does not fit, and counts it; what it gives must be
 /// what the dictionary has, its counts must add up, and all its parts must agree.
 /// </summary>
+[Category("Untimed")]
 internal sealed class EntryStoreModelTests
 {
     private const int OperationsBetweenChecks = 4_000;

@@ -4,6 +4,7 @@ namespace DistCache.Tests.Storage;
 
 /// <summary>With Lfu, memory moves to the size of values that is in use, but not so readily that a scan empties the store.</summary>
 [Category("Slow")]
+[Category("Untimed")]
 internal sealed class SizeChangeTests
 {
     private const int SizeLimit = 16 << 20;

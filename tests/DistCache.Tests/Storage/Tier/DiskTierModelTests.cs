@@ -8,6 +8,7 @@ namespace DistCache.Tests.Storage;
 /// Random operations on a store with a disk tier and on a dictionary. Reads overlap with writes and with the tier's work. Each value that
 /// the store returns must be the dictionary's, and each missing entry must have been counted as evicted.
 /// </summary>
+[Category("Untimed")]
 internal sealed class DiskTierModelTests
 {
     [TestCase(Eviction.Lru, 1, 1, 15_000)]

@@ -6,8 +6,15 @@ namespace DistCache.Tests.Web;
 /// The two rules for the requests of one browser, over all orders of their steps. A request has three steps: it starts with the cookies
 /// that the browser has then, it acts, and it responds. In its actions, # stands for the number of the request.
 /// </summary>
+[Parallelizable(ParallelScope.All)]
 internal sealed class InterleavingTests
 {
+    /// <summary>
+    /// Three requests take minutes in all their orders. The short run takes every 13th order, and <c>.ci/run --all</c> takes each. The number is a
+    /// prime, so that the sample does not fall in step with the lists of requests.
+    /// </summary>
+    private const int SampleStride = 13;
+
     private static readonly string[] SessionRequests =
     [
         "get",
@@ -53,13 +60,14 @@ internal sealed class InterleavingTests
     /// Writes apply in the order of their saves. A request that meets a Clear that it has not seen stores no values, but its own Clear
     /// always applies. Clearing a session that is certainly empty does nothing.
     /// </summary>
-    [TestCase(2)]
-    [TestCase(3, Category = "Slow")]
-    public async Task SessionRequests_InAnyOrder_FollowTheRule(int count)
+    [TestCase(2, 1)]
+    [TestCase(3, SampleStride, Category = "Slow")]
+    [TestCase(3, 1, Category = "Slow,Extended")]
+    public async Task SessionRequests_InAnyOrder_FollowTheRule(int count, int stride)
     {
         await using var site = new SteppedSite(isPlain: false);
         var (_, cookies) = await site.RunAsync(Jar.Empty, "set a old");
-        foreach (var (requests, order) in AllRuns(SessionRequests, count))
+        foreach (var (requests, order) in Sample(AllRuns(SessionRequests, count), stride))
         {
             foreach (var isEmpty in (bool[])[false, true])
             {
@@ -88,15 +96,18 @@ internal sealed class InterleavingTests
     /// </summary>
     /// <param name="count">The number of requests.</param>
     /// <param name="isDue">The cookie handler renews the ticket when a response starts, unless its request has signed in or out.</param>
-    [TestCase(2, false)]
-    [TestCase(2, true)]
-    [TestCase(3, true, Category = "Slow")]
-    public async Task SignInRequests_InAnyOrder_FollowTheRule(int count, bool isDue)
+    /// <param name="stride">One of this many runs is made.</param>
+    [TestCase(2, false, 1)]
+    [TestCase(2, true, 1)]
+    [TestCase(3, true, SampleStride, Category = "Slow")]
+    [TestCase(3, true, 1, Category = "Slow,Extended")]
+    public async Task SignInRequests_InAnyOrder_FollowTheRule(int count, bool isDue, int stride)
     {
         await using var site = new SteppedSite(isPlain: false, hasSessions: false);
 
         // Whether a request has thrown makes no difference to the others, so two requests suffice for that.
-        foreach (var (requests, order) in AllRuns([.. SignInRequests.Where(request => count == 2 || !request.Contains("throw"))], count))
+        string[] kinds = [.. SignInRequests.Where(request => count == 2 || !request.Contains("throw"))];
+        foreach (var (requests, order) in Sample(AllRuns(kinds, count), stride))
         {
             var (_, first) = await site.RunAsync(Jar.Empty, "login Ada");
             site.Clock.Now += TimeSpan.FromMinutes(isDue ? 40 : 0);
@@ -143,14 +154,15 @@ internal sealed class InterleavingTests
         }
     }
 
-    [TestCase(2)]
-    [TestCase(3, Category = "Slow")]
-    public async Task Requests_OneAfterAnother_GiveWhatTheFrameworkGives(int count)
+    [TestCase(2, 1)]
+    [TestCase(3, SampleStride, Category = "Slow")]
+    [TestCase(3, 1, Category = "Slow,Extended")]
+    public async Task Requests_OneAfterAnother_GiveWhatTheFrameworkGives(int count, int stride)
     {
         await using var ours = new SteppedSite(isPlain: false);
         await using var theirs = new SteppedSite(isPlain: true);
         string[] all = [.. SessionRequests, .. SignInRequests, .. OtherRequests];
-        foreach (var requests in AllTuples(all, count))
+        foreach (var requests in Sample(AllTuples(all, count), stride))
         {
             Check(await RunEachAsync(ours, requests), await RunEachAsync(theirs, requests), "the answers", requests, []);
         }
@@ -181,6 +193,8 @@ internal sealed class InterleavingTests
             );
         }
     }
+
+    private static IEnumerable<T> Sample<T>(IEnumerable<T> runs, int stride) => runs.Where((_, index) => index % stride == 0);
 
     /// <summary>Only a sign-in, a sign-out and a Clear that is the first use reach the cache when they act. Others act as they start.</summary>
     private static IEnumerable<(string[] Requests, (int Request, Step Step)[] Order)> AllRuns(string[] kinds, int count)
