@@ -7,8 +7,11 @@ namespace DistCache.ClusterTests;
 [Category("Processes")]
 internal sealed class BusyPoolTests : ClusterTest
 {
-    [Test]
-    public Task Burst_OfPagesFromAndToABusyNode_FailsNoCall([Values] bool isLean, [Values] bool isStrict) =>
+    [TestCase(true, true)]
+    [TestCase(false, false)]
+    [TestCase(true, false, Category = "Extended")]
+    [TestCase(false, true, Category = "Extended")]
+    public Task Burst_OfPagesFromAndToABusyNode_FailsNoCall(bool isLean, bool isStrict) =>
         MoveBurstsAsync(count: 800, valueBytes: 20_000, isLean, isStrict);
 
     /// <summary>These values use the bulk channel, which has only one carrier.</summary>

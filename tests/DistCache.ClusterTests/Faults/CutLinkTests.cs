@@ -13,7 +13,7 @@ internal sealed class CutLinkTests : ClusterTest
     [OneTimeSetUp]
     public void LookForNamespaces() => SwitchedNetwork.Require();
 
-    [TestCase(3, 2)]
+    [TestCase(3, 2, Category = "Extended")]
     [TestCase(4, 2, 3)]
     public async Task Cut_UntilEachSideGaveTheOtherUp_EndsAsOneClusterByVersion(int count, params int[] cutOff)
     {

@@ -23,8 +23,9 @@ internal sealed class FullHeapTests : SavedClusterTest
     /// Small objects still fit, because the runtime ends any process that uses Kestrel or the thread pool without them. The value that the
     /// other node sends does not fit, so the library's own allocations fail.
     /// </summary>
-    [Test]
-    public async Task ClusterNode_WhoseHeapIsFullWhileItReceivesAWrite_LogsThatAndGetsTheValueAfterwards([Values] bool hasDisks)
+    [TestCase(true)]
+    [TestCase(false, Category = "Extended")]
+    public async Task ClusterNode_WhoseHeapIsFullWhileItReceivesAWrite_LogsThatAndGetsTheValueAfterwards(bool hasDisks)
     {
         var cluster = NewCluster(2, NodeHost.ConsoleRole, PatientCalls, $"--DistCache:Memory:SizeLimit={256 << 20}");
         await cluster.StartAsync(0);

@@ -32,7 +32,7 @@ internal sealed class ReplacementTests : ClusterTest, IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [TestCase(2, new[] { 0 }, 1, TestName = "OlderOfTwoProcesses_IsKilledAndReplaced_LocksReturn")]
-    [TestCase(3, new[] { 1, 2 }, 0, TestName = "ThreeProcesses_AreScaledToOneBySigkill_LocksReturn")]
+    [TestCase(3, new[] { 1, 2 }, 0, TestName = "ThreeProcesses_AreScaledToOneBySigkill_LocksReturn", Category = "Extended")]
     public async Task Processes_OfThisMachineAreKilled_LocksReturn(int count, int[] killed, int replacements)
     {
         var cluster = NewCluster(count + replacements, NodeHost.ConsoleRole, _strict);

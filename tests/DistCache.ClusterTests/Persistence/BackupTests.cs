@@ -10,7 +10,7 @@ internal sealed class BackupTests : SavedClusterTest
     /// <summary>Far more than one caller writes during a backup.</summary>
     private const int MaximumWrites = 1_000_000;
 
-    [TestCase(1)]
+    [TestCase(1, Category = "Extended")]
     [TestCase(5)]
     public async Task Backup_OfAClusterThatIsWrittenTo_IsRestoredIntoAClusterOfAnotherSize(int size)
     {

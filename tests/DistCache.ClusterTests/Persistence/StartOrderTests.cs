@@ -18,8 +18,8 @@ internal sealed class StartOrderTests : SavedClusterTest
         Saved,
     }
 
-    [TestCase("123", Ending.HandedOver)]
-    [TestCase("132", Ending.Killed)]
+    [TestCase("123", Ending.HandedOver, Category = "Extended")]
+    [TestCase("132", Ending.Killed, Category = "Extended")]
     [TestCase("231", Ending.Killed)]
     [TestCase("312", Ending.HandedOver)]
     [TestCase("321", Ending.Saved)]

@@ -131,8 +131,11 @@ internal sealed class PackageTests
         );
     }
 
-    [Test]
-    public async Task Application_WithEveryFeature_RunsInTheContainer([Values("Microsoft", "Autofac", "Lamar", "Windsor")] string container)
+    [TestCase("Microsoft")]
+    [TestCase("Autofac", Category = "Extended")]
+    [TestCase("Lamar", Category = "Extended")]
+    [TestCase("Windsor", Category = "Extended")]
+    public async Task Application_WithEveryFeature_RunsInTheContainer(string container)
     {
         var assembly = await (_applicationBuild ??= BuildApplicationAsync());
         string[] words = [assembly, $"--container={container}", ClusterTest.PatientCalls];
@@ -145,8 +148,9 @@ internal sealed class PackageTests
     public async Task<bool> Project_InACloneBelowAFolderSrc_NeedsNoDocumentationOutsideTheLibrary(string project) =>
         (await _library.ReadPropertyAsync(project, "NoWarn")).Contains("CS1591", StringComparison.Ordinal);
 
-    [Test]
-    public async Task WebProject_ThatUsesTheLibrary_SharesACacheBetweenThreeProcesses([Values] bool asPackage)
+    [TestCase(true)]
+    [TestCase(false, Category = "Extended")]
+    public async Task WebProject_ThatUsesTheLibrary_SharesACacheBetweenThreeProcesses(bool asPackage)
     {
         using var sample = asPackage ? _library.ReferToPackages("DistCache") : _library.ReferToProject();
         await sample.BuildAsync();

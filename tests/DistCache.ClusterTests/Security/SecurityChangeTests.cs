@@ -11,10 +11,10 @@ internal sealed class SecurityChangeTests : ClusterTest
     /// <summary>Each mixture of settings acknowledges so many writes before the next node is replaced.</summary>
     private const int WritesPerRestart = 200;
 
-    [TestCase(SecurityChange.NewSecret)]
-    [TestCase(SecurityChange.FirstSecret)]
+    [TestCase(SecurityChange.NewSecret, Category = "Extended")]
+    [TestCase(SecurityChange.FirstSecret, Category = "Extended")]
     [TestCase(SecurityChange.WeakSecretToStrict)]
-    [TestCase(SecurityChange.CertificatesOn)]
+    [TestCase(SecurityChange.CertificatesOn, Category = "Extended")]
     public async Task Change_InThreeRollingRestarts_FailsNoCallAndLosesNoSession(SecurityChange change)
     {
         using var files = new CertificateFiles();

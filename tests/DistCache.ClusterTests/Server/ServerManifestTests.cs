@@ -12,10 +12,9 @@ internal sealed class ServerManifestTests : ServerTest
     private static readonly int[] Hosts = [0, 1, 2];
     private static readonly string RandomSecret = DistCacheSecrets.Create();
 
-    [Test]
-    public async Task Servers_WithTheVariablesOfAManifest_KeepTheirEntriesWhenAllRestart(
-        [Values("compose.yaml", "statefulset.yaml")] string manifest
-    )
+    [TestCase("statefulset.yaml")]
+    [TestCase("compose.yaml", Category = "Extended")]
+    public async Task Servers_WithTheVariablesOfAManifest_KeepTheirEntriesWhenAllRestart(string manifest)
     {
         SwitchedNetwork.Require();
         var redisCli = Programs.Require("redis-cli");
