@@ -6,6 +6,7 @@ namespace DistCache.Redis.Tests;
 
 /// <summary>With a node in a process of its own.</summary>
 [Category("Processes")]
+[NonParallelizable]
 internal sealed class ProcessTests
 {
     private const int Keys = 30;
@@ -54,7 +55,6 @@ internal sealed class ProcessTests
 
     /// <summary>Beside other tests, so many sockets could exceed the limit of this process.</summary>
     [Test]
-    [NonParallelizable]
     [CancelAfter(180_000)]
     public async Task Connections_TenThousandIdle_AreKeptAndTheNextIsClosed(CancellationToken token)
     {

@@ -8,10 +8,10 @@ internal sealed class ClientRunTests : ClusterTest
 {
     private const int Servers = 3;
     private const int Clients = 3;
-    private const int Replacements = 10;
 
-    [Test]
-    public async Task Clients_ThatAreReplacedTenTimes_MoveNothing_AndAKilledServerLosesNothing()
+    [TestCase(2)]
+    [TestCase(10, Category = "Extended")]
+    public async Task Clients_ThatAreReplacedAgainAndAgain_MoveNothing_AndAKilledServerLosesNothing(int replacements)
     {
         var cluster = NewCluster(Servers + Clients, NodeHost.ConsoleRole, PatientCalls, DebugLog);
         int[] servers = [.. Enumerable.Range(0, Servers)];
@@ -28,7 +28,7 @@ internal sealed class ClientRunTests : ClusterTest
         load.Start();
         try
         {
-            for (var round = 0; round < Replacements; round++)
+            for (var round = 0; round < replacements; round++)
             {
                 foreach (var index in clients)
                 {

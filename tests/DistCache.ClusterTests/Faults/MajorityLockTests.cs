@@ -3,7 +3,6 @@ namespace DistCache.ClusterTests;
 /// <summary>Singletons and renewing locks with <c>MajorityLocks</c>, on real processes.</summary>
 [Platform(Unix)]
 [Category("Processes")]
-[Parallelizable]
 internal sealed class MajorityLockTests : ClusterTest
 {
     private const string Rule = "--DistCache:Replication:MajorityLocks=true";
@@ -16,7 +15,7 @@ internal sealed class MajorityLockTests : ClusterTest
     {
         SwitchedNetwork.Require();
         var network = new SwitchedNetwork(3);
-        var cluster = NewCluster(network, 3, PatientCalls, $"--{TermReporter.Lease}=00:00:03");
+        var cluster = NewCluster(network, 3, FastProfile, PatientCalls, $"--{TermReporter.Lease}=00:00:03");
         await cluster.StartAllAsync(settings: hasRule ? [Rule] : []);
         var cutOff = -1;
         await cluster.WaitUntilAsync("the service runs", () => (cutOff = cluster.Running.FirstOrDefault(Runs, -1)) >= 0);

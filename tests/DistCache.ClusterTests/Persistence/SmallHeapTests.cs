@@ -3,6 +3,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Nodes whose heap is too small for even a table of their keys. DISTCACHE_RUN_KEYS sets the number of entries.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Category("Extended")]
 [Parallelizable]
 internal sealed class SmallHeapTests : SavedClusterTest
 {

@@ -54,7 +54,7 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
     {
         await DotNet.BuildAsync(Shared.WriteProject(program: null), Shared.ContentRoot);
         await Precompiled.ReplaceLibrariesAsync(Shared.ContentRoot);
-        Shared.SetWritable(false);
+        Shared.Seal();
     });
 
     public ReadmeSample()
@@ -73,6 +73,12 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
     public string[] Command => _isNative ? [Path.Combine(ContentRoot, AssemblyName)] : [Programs.DotNet, Assembly];
 
     public string ContentRoot => Path.Combine(_project.FullName, "app");
+
+    /// <summary>What the content root held before any instance ran.</summary>
+    public string[] BuiltFiles { get; private set; } = [];
+
+    public string[] ListFiles() =>
+        [.. Directory.GetFileSystemEntries(ContentRoot, "*", SearchOption.AllDirectories).Order(StringComparer.Ordinal)];
 
     public static Task BuildSharedAsync() => SharedBuild.Value;
 
@@ -97,7 +103,7 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
     public async Task BuildAsync(string? program = null)
     {
         await DotNet.BuildAsync(WriteProject(program), ContentRoot, switches);
-        SetWritable(false);
+        Seal();
     }
 
     /// <summary>Publishes the sample with Native AOT, and returns the warnings.</summary>
@@ -131,6 +137,12 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
         }
 
         return project;
+    }
+
+    private void Seal()
+    {
+        BuiltFiles = ListFiles();
+        SetWritable(false);
     }
 
     private void SetWritable(bool isWritable)

@@ -82,13 +82,11 @@ internal sealed class ReadmeSampleTests
     [Test]
     public async Task ContentRoot_OfAnInstanceThatServes_IsNotWrittenTo()
     {
-        var before = FilesOfContentRoot();
-
         var instance = await StartAsync();
         await LogInAsync(instance, "Ada");
 
         // Permissions alone would not tell: they do not bind the superuser.
-        Assert.That(FilesOfContentRoot(), Is.EqualTo(before));
+        Assert.That(ReadmeSample.Shared.ListFiles(), Is.EqualTo(ReadmeSample.Shared.BuiltFiles));
         Assert.That(instance.KeyFolder, Does.Not.Exist);
         Assert.That(instance.Log, Does.Not.Contain("warn: Microsoft"));
     }
@@ -102,13 +100,6 @@ internal sealed class ReadmeSampleTests
         _instances.Add(instance);
         return instance;
     }
-
-    private string[] FilesOfContentRoot() =>
-        [
-            .. Directory
-                .GetFileSystemEntries(ReadmeSample.Shared.ContentRoot, "*", SearchOption.AllDirectories)
-                .Order(StringComparer.Ordinal),
-        ];
 
     private Task LogInAsync(SampleInstance instance, string name, HttpClient? browser = null) =>
         SampleInstance.ReadAsync((browser ?? _browser).PostAsync($"{instance.Url}/login/{name}", content: null));

@@ -7,11 +7,15 @@ namespace DistCache.ClusterTests;
 /// Deployments of the README's application, whose visitors use every instance that answers <c>/health</c> with 200. The seeds are a file
 /// that lists all instances, ready or not, as the DNS name of a headless service does.
 /// </summary>
+/// <param name="restMilliseconds">The rest between the rounds of a visitor while the test waits for an instance.</param>
 [Category("Processes")]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 [Parallelizable]
-internal sealed class RolloutTests : IDisposable
+[TestFixture(500)]
+[TestFixture(ShortRest, Category = "Extended")]
+internal sealed class RolloutTests(int restMilliseconds) : IDisposable
 {
+    private const int ShortRest = 20;
     private const int Visitors = 4;
     private const int VisitsOfAStep = 100;
 
@@ -143,7 +147,7 @@ internal sealed class RolloutTests : IDisposable
             }
 
             // Leaves processor time for the instance that is starting.
-            await Task.Delay(Volatile.Read(ref _visits) < _awaitedVisits ? 20 : 500);
+            await Task.Delay(Volatile.Read(ref _visits) < _awaitedVisits ? ShortRest : restMilliseconds);
         }
     }
 

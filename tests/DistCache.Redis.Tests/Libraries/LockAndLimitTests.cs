@@ -10,6 +10,7 @@ namespace DistCache.Redis.Tests;
 [TestFixture(false)]
 [TestFixture(true)]
 [Category("Processes")]
+[NonParallelizable]
 internal sealed class LockAndLimitTests(bool isSingleServer) : LibraryFixture(isSingleServer)
 {
     private const int Permits = 5;

@@ -5,6 +5,7 @@ namespace DistCache.Redis.Tests;
 
 /// <summary>Clients ask an application with a heap of 256 MiB for far more than that at once.</summary>
 [Category("Processes")]
+[NonParallelizable]
 internal sealed class CappedHeapTests
 {
     private const int Clients = 20;

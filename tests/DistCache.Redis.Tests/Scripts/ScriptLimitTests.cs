@@ -4,6 +4,7 @@ namespace DistCache.Redis.Tests;
 
 /// <summary>Bad scripts against a node in a process of its own, whose heap is limited to 256 MiB.</summary>
 [Category("Processes")]
+[NonParallelizable]
 internal sealed class ScriptLimitTests
 {
     private const string Megabyte = "local s = ('x'):rep(1e6) ";
@@ -161,7 +162,6 @@ internal sealed class ScriptLimitTests
 
     /// <summary>The port closes a connection that needs more than 2 s for so long a reply.</summary>
     [Test]
-    [NonParallelizable]
     public async Task Transaction_WithManyLongReplies_StaysWithinTheHeap()
     {
         using var client = await PlainClient.ConnectAsync(_port);
