@@ -107,7 +107,12 @@ END
 # Prints what this machine still lacks, by the names in the tests' message "Missing program: NAME."
 list_unavailable() {
     local program
-    for program in redis-server redis-cli redis-benchmark etcd consul kube-apiserver node git wine spin gcc promtool; do
+    has consul || echo consul
+    has kube-apiserver || echo kube-apiserver
+
+    # GitHub's runners can have all the rest, so there a skipped test means that the workflow is wrong.
+    [[ -n ${GITHUB_ACTIONS:-} ]] && return
+    for program in redis-server redis-cli redis-benchmark etcd node git wine spin gcc promtool; do
         has "$program" || echo "$program"
     done
     has_redis_py || echo python3-redis
@@ -117,9 +122,6 @@ list_unavailable() {
     has_haproxy || echo haproxy
     [[ $(git rev-parse --is-shallow-repository 2>/dev/null) == false ]] || echo "git history"
     (($(ulimit -Hn) > 11000)) || echo "ulimit -n"
-
-    # GitHub's runners can cut links, so there a skipped test means that the workflow is wrong.
-    [[ -n ${GITHUB_ACTIONS:-} ]] && return
 
     # The tests remove namespaces of this name that a killed run has left.
     local probe=distcache-$$-probe

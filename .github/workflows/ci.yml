@@ -5,6 +5,9 @@ on:
     branches: [main]
   pull_request:
   workflow_dispatch:
+  # The weekly run has the Extended tests too, so that they do not break unnoticed until a release.
+  schedule:
+    - cron: "17 3 * * 1"
 
 permissions:
   contents: read
@@ -21,10 +24,10 @@ env:
   SDK_VERSION: 10.0.401
 
 jobs:
-  short-run:
-    name: Short run (Linux)
+  all-tiers:
+    name: All tiers (Linux)
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
         with:
@@ -39,7 +42,7 @@ jobs:
       # Only root can make the network namespaces in which tests cut links. sudo drops all variables that are not named, and resets PATH.
       - run: >-
           sudo --preserve-env=CI,GITHUB_ACTIONS,DOTNET_ROOT,DOTNET_NOLOGO,DOTNET_CLI_TELEMETRY_OPTOUT
-          env "PATH=$PATH" .ci/run
+          env "PATH=$PATH" .ci/run ${{ github.event_name == 'schedule' && '--all' || '' }}
 
   quick-tier:
     name: Quick tier and TLS (${{ matrix.os }})

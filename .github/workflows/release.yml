@@ -87,6 +87,6 @@ jobs:
         with:
           user: ${{ secrets.NUGET_USER }}
       # A second attempt skips the packages that the first has published. Each package takes its symbols along.
-      - run: dotnet nuget push "packages/*.nupkg" --source https://api.nuget.org/v3/index.json --api-key "$NUGET_API_KEY" --skip-duplicate
+      - run: dotnet nuget push "packages/*.nupkg" --source nuget.org --api-key "$NUGET_API_KEY" --skip-duplicate
         env:
           NUGET_API_KEY: ${{ steps.login.outputs.NUGET_API_KEY }}
