@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using DistCache.Routing;
 
 namespace DistCache.Locks;
 
@@ -26,6 +27,18 @@ internal sealed class HolderRecords(TimeProvider time)
     private (HashSet<ulong> Young, HashSet<ulong> Old) _withdrawn = ([], []);
 
     private int _sweepAt = SmallestSweep;
+
+    /// <summary>The timestamp at which the record of this claim ends; null if there is none. For tests.</summary>
+    public long? EndOf(LockClaim claim)
+    {
+        lock (_lock)
+        {
+            return _records
+                .GetValueOrDefault(claim.Lock)
+                ?.Where(record => record.Holder == claim.Holder)
+                .Max(record => (long?)time.After(record.NotedAt, TimeSpan.FromMilliseconds(record.Milliseconds)));
+        }
+    }
 
     /// <summary>Records a holder. Refuses a claim while the lock has a record of another holder.</summary>
     public bool TryAdd(ulong name, ulong holder, int milliseconds, bool isClaim)

@@ -91,6 +91,10 @@ internal sealed class LockLease : ILockLease
 
     public long Token { get; private set; }
 
+    /// <summary>What the holder relies on, and for how much longer; null if the lock is lost or released. For tests.</summary>
+    public (ReadOnlyMemory<byte> Key, EntryVersion Version, LockClaim? Claim, TimeSpan Left)? Reliance =>
+        _isLost || _isReleased ? null : (_acquire.Key, _version, _claim, Left);
+
     public CancellationToken Lost
     {
         get

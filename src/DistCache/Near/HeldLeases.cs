@@ -28,6 +28,9 @@ internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement
     /// <summary>A client needs this lease too, because a clear sends no drops.</summary>
     public ClearLease Clears { get; } = new(context);
 
+    /// <summary>The leases of the present routing epoch, also those without a running term. For tests.</summary>
+    public IReadOnlyList<PeerLease> Current => _leases is { } leases && leases.Epoch == _routingManager.Current.Epoch ? leases.ByOwner : [];
+
     /// <summary>The generation of the tickets for entries that this node leads.</summary>
     public uint OwnGeneration(RoutingSnapshot routing) => LeasesOf(routing).Generation;
 

@@ -46,6 +46,15 @@ internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement ag
     private int _usedNumbers;
     private ulong _lastSession;
 
+    /// <summary>The timestamp until which writes wait for this member; null if it has had no lease. For tests.</summary>
+    public long? LeaseEndOf(NodeName member)
+    {
+        lock (_lock)
+        {
+            return _holders.Take(_usedNumbers).Max(holder => holder?.Identity.Name == member ? holder.LeaseEnd : (long?)null);
+        }
+    }
+
     /// <summary>Grants a member a lease, or refuses it.</summary>
     public LeaseReply Grant(NodeIdentity to, LeaseRequest request)
     {

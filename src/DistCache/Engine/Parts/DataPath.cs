@@ -32,6 +32,8 @@ internal sealed class DataPath
 
     public NearCopies NearCopies => _near.Copies;
 
+    public HeldLeases HeldLeases => _near.Leases;
+
     public NearCopyRecall NearRecall => _near.Recall;
 
     public NearCopyDirectory NearDirectory => _near.Directory;
@@ -41,6 +43,8 @@ internal sealed class DataPath
     public OwnerLease OwnerLease => _leases.Own;
 
     public LeaseArbiter Arbiter => _leases.Arbiter;
+
+    public StalledOwners StalledOwners => _leases.Stalled;
 
     public RunningWrites RunningWrites => _writes.Running;
 

@@ -17,14 +17,14 @@ internal sealed class LockPart
         Waiters = waiters;
         Coordinator = new LockCoordinator(context, data.Changes, data.RunningWrites);
         var lateRelease = new LateRelease(context, data.RunningWrites, seams.ConnectAfterStop);
-        var records = new HolderRecords(context.Time);
+        Records = new HolderRecords(context.Time);
         Majority = new MajorityRule(
             context,
-            records,
+            Records,
             context.Random,
             votes: hasMajorityLocks && seams.MayHavePeers && !context.Routing.Current.IsClient
         );
-        Witness = new LockWitness(context, records);
+        Witness = new LockWitness(context, Records);
         Quorum = new LockQuorum(context, Witness, Majority);
         _locks = new NodeLocks(waiters, Coordinator, Quorum, lateRelease, data.Changes, seams.EntriesOutliveProcess);
     }
@@ -32,6 +32,8 @@ internal sealed class LockPart
     public LockWaiters Waiters { get; }
 
     public LockCoordinator Coordinator { get; }
+
+    public HolderRecords Records { get; }
 
     public LockWitness Witness { get; }
 

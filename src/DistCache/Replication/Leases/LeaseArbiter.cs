@@ -15,6 +15,15 @@ internal sealed class LeaseArbiter(NodeContext context)
     private readonly Lock _lock = new();
     private readonly Dictionary<NodeName, Owner> _owners = [];
 
+    /// <summary>The timestamps at which an owner's lease and its suspension end; null if the owner is unknown. For tests.</summary>
+    public (long Lease, long Suspension)? EndsOf(NodeName name)
+    {
+        lock (_lock)
+        {
+            return _owners.TryGetValue(name, out var owner) ? (owner.LeaseEnd, owner.SuspendedUntil) : null;
+        }
+    }
+
     /// <summary>Whether owners have arbiters. Without a third node or without replicas, no node could take an owner's place.</summary>
     public static bool ExistsIn(RoutingSnapshot routing) => routing.Owners.Length > 2 && routing.SlotMap.OwnerCount > 1;
 

@@ -22,6 +22,9 @@ internal sealed class OwnerLease(PeerClient peerClient, TimeProvider time, Timeo
     private readonly Lock _lock = new();
     private volatile Term? _term;
 
+    /// <summary>The timestamp at which the lease of this routing epoch ends; null if there is none. For tests.</summary>
+    public long? EndIn(RoutingEpoch epoch) => _term is { } term && term.Epoch == epoch ? Volatile.Read(ref term.End) : null;
+
     /// <summary>Whether this node may answer alone at the timestamp <paramref name="now"/>. Begins a renewal if one is due.</summary>
     public bool IsHeld(RoutingSnapshot routing, long now)
     {

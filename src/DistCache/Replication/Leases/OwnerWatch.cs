@@ -16,6 +16,9 @@ internal sealed class OwnerWatch(TimeProvider time, Action onWait)
     private long _passedOverUntil = Never;
     private bool _isExamined;
 
+    /// <summary>The timestamp until which this node relies on the owner's suspension. For tests.</summary>
+    public long PassedOverUntil => Volatile.Read(ref _passedOverUntil);
+
     public bool HasWaits => Volatile.Read(ref _waiting) > 0;
 
     /// <summary>The owner is stalled and suspended, so a write need not wait for it.</summary>

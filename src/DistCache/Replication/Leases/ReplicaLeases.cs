@@ -32,6 +32,15 @@ internal sealed class ReplicaLeases(NodeContext context, ReplicaComparison compa
     private bool _isComparing;
     private ulong _lastSession;
 
+    /// <summary>The timestamp until which a revocation waits for this replica; null if the replica is unknown. For tests.</summary>
+    public long? LeaseEndOf(NodeName replica)
+    {
+        lock (_lock)
+        {
+            return _replicas.GetValueOrDefault(replica)?.LeaseEnd;
+        }
+    }
+
     /// <summary>Extends a lease that was just granted to the holder's replicas, if they are trusted.</summary>
     public LeaseReply Extend(NodeIdentity to, LeaseRequest request, LeaseReply lease)
     {
