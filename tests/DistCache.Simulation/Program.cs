@@ -1,66 +1,51 @@
 using System.Globalization;
-using DistCache.Simulation.Application;
-using DistCache.Simulation.Persistence;
-using DistCache.Simulation.Replication;
-using DistCache.Simulation.Sources;
 using DistCache.TestHarness;
 using NUnit.Framework.Internal;
 
 namespace DistCache.Simulation;
 
-/// <summary>Runs seeds of swarms without a test runner, as in <c>cache 3 6</c>, and prints the fingerprint of each run.</summary>
+/// <summary>
+/// Runs seeds of swarms without a test runner, as in <c>cache,near 3 6</c>. Prints the fingerprint of each run, and each swarm's summary.
+/// </summary>
 internal static class Program
 {
-    public static readonly Dictionary<string, Func<int, string>> Swarms = new()
-    {
-        ["cache"] = CacheSwarm.Run,
-        ["overflow"] = OverflowSwarm.Run,
-        ["application"] = ApplicationSwarm.Run,
-        ["source"] = SourceSwarm.Run,
-        ["restart"] = RestartSwarm.Run,
-        ["tier"] = Tier.TierSwarm.Run,
-        ["near"] = NearSwarm.Run,
-        ["blue-green"] = BlueGreenSwarm.Run,
-        ["counter"] = Changes.CounterSwarm.Run,
-        ["transaction"] = Commits.TransactionSwarm.Run,
-        ["lock"] = Locks.LockSwarm.Run,
-        ["cold-start"] = Locks.ColdStartSwarm.Run,
-        ["majority"] = Locks.MajoritySwarm.Run,
-        ["deployment"] = Deployments.DeploymentSwarm.RunWithoutDisks,
-        ["deployment-disks"] = Deployments.DeploymentSwarm.RunWithDisks,
-        ["rate-limit"] = RateLimiting.RateLimitSwarm.Run,
-        ["publish"] = MessageScenarios.PublishUnderFaults,
-        ["watch"] = MessageScenarios.WatchUnderFaults,
-    };
-
     private static int Main(string[] arguments)
     {
-        if (arguments is not [var name, _, ..] || !(name == "all" || Swarms.ContainsKey(name)))
+        var known = Array.ConvertAll(SwarmCatalog.All, static swarm => swarm.Name);
+        var names = arguments is [not "all" and var list, ..] ? list.Split(',') : known;
+        if (arguments.Length < 2 || names.Except(known).Any())
         {
-            Console.Error.WriteLine($"Pass \"all\" or one of {string.Join(", ", Swarms.Keys)}, and then the seeds.");
+            Console.Error.WriteLine($"Pass \"all\" or some of {string.Join(',', known)}, and then the seeds.");
             return 2;
         }
 
         Environment.SetEnvironmentVariable("DISTCACHE_INVARIANTS", "1");
         BrokenInvariants.Listen();
 
-        var failures = 0;
-        var swarms = Swarms.Where(swarm => name == "all" || name == swarm.Key);
-        foreach (var (swarm, seed) in swarms.SelectMany(swarm => arguments[1..].Select(seed => (swarm, seed))))
+        var seeds = Array.ConvertAll(arguments[1..], static seed => int.Parse(seed, CultureInfo.InvariantCulture));
+        var failures = names.Sum(name => Run(SwarmCatalog.Named(name), seeds, label: names.Length > 1 ? $"{name}, " : ""));
+        return failures == 0 ? 0 : 1;
+    }
+
+    /// <summary>Returns the number of failures. Missed goals count as one, if the swarm has had as many seeds as its tests have.</summary>
+    private static int Run(SwarmPlan swarm, int[] seeds, string label)
+    {
+        var (tally, failures) = (new Tally(), 0);
+        foreach (var seed in seeds)
         {
             using var _ = new TestExecutionContext.IsolatedContext();
-            var label = name == "all" ? $"{swarm.Key}, " : "";
             try
             {
-                Console.WriteLine(label + swarm.Value(int.Parse(seed, CultureInfo.InvariantCulture)));
+                Console.WriteLine(label + swarm.Run(seed, tally));
             }
-            catch (AssertionException failure)
+            catch (Exception failure)
             {
                 failures++;
-                Console.WriteLine($"{label}seed {seed} fails: {failure.Message.TrimStart()}");
+                Console.WriteLine($"{label}seed {seed} fails: {(failure is AssertionException ? failure.Message.TrimStart() : failure)}");
             }
         }
 
-        return failures == 0 ? 0 : 1;
+        Console.WriteLine(swarm.Summarize(seeds.Length, tally));
+        return failures + (seeds.Length >= swarm.AllSeeds && swarm.GoalsMissedBy(tally) != Goal.None ? 1 : 0);
     }
 }

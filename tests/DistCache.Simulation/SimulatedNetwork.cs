@@ -1,4 +1,6 @@
+using System.Runtime.InteropServices;
 using DistCache.Protocol;
+using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation;
 
@@ -27,6 +29,8 @@ internal sealed class SimulatedNetwork(Simulation simulation)
 {
     private static readonly PeerFault Refused = new(FaultKind.NotListening, "Connection refused.") { IsUnsent = true };
 
+    private static readonly PeerChannel[] Channels = Enum.GetValues<PeerChannel>();
+
     private readonly Random _random = new(simulation.Seed ^ 0x5EED);
     private readonly Random _restRandom = new(simulation.Seed ^ 0x4E57);
     private readonly Dictionary<PeerAddress, Life> _listeners = [];
@@ -35,6 +39,11 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     private readonly Dictionary<(Life From, Life To), NodeIdentity> _channels = [];
     private readonly HashSet<Call> _calls = [];
     private readonly Dictionary<(Life From, PeerAddress To, PeerChannel Channel), Rest> _rests = [];
+    private readonly Dictionary<PeerAddress, SimulatedNode> _lastListeners = [];
+    private readonly Dictionary<(PeerAddress From, PeerAddress To, PeerChannel Channel), long> _busyUntil = [];
+
+    /// <summary>The bandwidth of each connection in each direction; null for no limit.</summary>
+    public long? BytesPerSecond { get; set; } = simulation.Conditions.BytesPerSecond;
 
     /// <summary>Where nothing else is said.</summary>
     public Link Default { get; set; } = Link.Good;
@@ -56,8 +65,8 @@ internal sealed class SimulatedNetwork(Simulation simulation)
         set => _links[(from, to)] = value;
     }
 
-    /// <summary>What the process at this address would say of itself; null if there is none.</summary>
-    public PeerFeatures? FeaturesOf(PeerAddress address) => _listeners.GetValueOrDefault(address)?.Node.Features;
+    /// <summary>What the last process at this address has announced. The transport remembers that when a connection breaks.</summary>
+    public PeerFeatures? FeaturesOf(PeerAddress address) => _lastListeners.GetValueOrDefault(address)?.Features;
 
     /// <summary>All links are as <see cref="Default"/> says.</summary>
     public void Heal() => _links.Clear();
@@ -65,7 +74,7 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     public void Listen(Life life)
     {
         _machinesOff.Remove(life.Address);
-        _listeners[life.Address] = life;
+        Forward(life.Address, life);
     }
 
     /// <summary>A machine has this address now, and refuses connections until a process listens.</summary>
@@ -75,7 +84,7 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     public void Detach(PeerAddress address) => _machinesOff.Add(address);
 
     /// <summary>What is sent to this address arrives there, too.</summary>
-    public void Forward(PeerAddress address, Life life) => _listeners[address] = life;
+    public void Forward(PeerAddress address, Life life) => (_listeners[address], _lastListeners[address]) = (life, life.Node);
 
     /// <summary>The process ended. If its machine goes on, whoever was connected notices at once, and later dials are refused.</summary>
     public void End(Life life, bool isMachineOff)
@@ -135,10 +144,11 @@ internal sealed class SimulatedNetwork(Simulation simulation)
             return;
         }
 
-        simulation.Schedule(Delay(link) + Stall(link, call.Request), null, () => Arrive(call));
+        var transmission = Transmit(call.From.Address, call.To, call.Request.Channel, (call.Request as StampedRequest)?.Bytes ?? 0);
+        simulation.Schedule(transmission + Delay(link) + Stall(link, call.Request), null, () => Arrive(call));
         if (_random.NextDouble() < link.Duplication)
         {
-            simulation.Schedule(Delay(link), null, () => Arrive(call));
+            simulation.Schedule(transmission + Delay(link), null, () => Arrive(call));
         }
     }
 
@@ -183,7 +193,7 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     /// <summary>The first channel that stands ends the rest of the others.</summary>
     private void EndRests(Life from, PeerAddress to)
     {
-        foreach (var channel in Enum.GetValues<PeerChannel>())
+        foreach (var channel in Channels)
         {
             _rests.Remove((from, to, channel));
         }
@@ -213,8 +223,34 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     {
         if (Pass(from, call.From.Address, reply) is { } link)
         {
-            simulation.Schedule(Delay(link), call.From, () => call.Complete(reply));
+            var bytes = (reply as StampedReply)?.Bytes ?? 0;
+            var channel = bytes > PeerLimits.InlineBytes ? PeerChannel.Bulk : call.Request.Channel;
+            simulation.Schedule(Transmit(from, call.From.Address, channel, bytes) + Delay(link), call.From, () => Deliver(call, reply));
         }
+    }
+
+    private void Deliver(Call call, PeerReply reply)
+    {
+        var isLate = call.Reply.IsCompleted;
+        call.Complete(reply);
+        if (call.Request is StampedRequest request && reply is StampedReply answer)
+        {
+            simulation.Tally.Reach(Goals.ShownBy(request.Request, answer.Reply, isLate));
+            simulation.Leases.CheckAfter(request.Request, call.From);
+        }
+    }
+
+    /// <summary>The time until the last byte of a message has left, behind the earlier messages of its connection.</summary>
+    private TimeSpan Transmit(PeerAddress from, PeerAddress to, PeerChannel channel, int bytes)
+    {
+        if (BytesPerSecond is not { } rate || bytes == 0)
+        {
+            return TimeSpan.Zero;
+        }
+
+        ref var busyUntil = ref CollectionsMarshal.GetValueRefOrAddDefault(_busyUntil, (from, to, channel), out _);
+        busyUntil = Math.Max(busyUntil, simulation.Now) + (bytes * TimeSpan.TicksPerSecond / rate);
+        return TimeSpan.FromTicks(busyUntil - simulation.Now);
     }
 
     private Link? Pass(PeerAddress from, PeerAddress to, object message)
@@ -230,7 +266,7 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     private TimeSpan Stall(Link link, PeerRequest request) =>
         link.Lateness > 0
         && request
-            is Replication.StampedRequest
+            is StampedRequest
             {
                 Request: ChangeRequest or ChangeCopyRequest or PatchRequest or PatchCopyRequest or WriteRequest or ReplicateRequest
             }

@@ -11,6 +11,9 @@ internal interface IProcess : IPeerHandler
 {
     NodeIdentity Identity { get; }
 
+    /// <summary>What the production code derives from the options of this process.</summary>
+    PeerFeatures Features { get; }
+
     Membership.MembershipProcess Membership { get; }
 
     void Start();
@@ -47,20 +50,11 @@ internal sealed class SimulatedNode(
     /// <summary>The disk of its machine, which outlives its processes.</summary>
     public SimulatedDisk Disk { get; } = new(simulation, unchecked((simulation.Seed * 31) + number));
 
-    /// <summary>What its release understands.</summary>
-    public PeerFeatures Features { get; set; } =
-        PeerFeatures.Batches
-        | PeerFeatures.Changes
-        | PeerFeatures.NearCopies
-        | PeerFeatures.Roster
-        | PeerFeatures.RateLimits
-        | PeerFeatures.Witness
-        | PeerFeatures.Envelopes
-        | PeerFeatures.Clients
-        | PeerFeatures.Patches
-        | PeerFeatures.Commits
-        | PeerFeatures.GuardedCommits
-        | PeerFeatures.OwnerLeases;
+    /// <summary>The features that its process lacks, because it stands for an earlier release.</summary>
+    public PeerFeatures MissingFeatures { get; set; }
+
+    /// <summary>What its process announces in a handshake.</summary>
+    public PeerFeatures Features => Process.Features & ~MissingFeatures;
 
     /// <summary>Its next process holds no entries.</summary>
     public bool IsClient { get; set; }
@@ -77,6 +71,9 @@ internal sealed class SimulatedNode(
         get;
         set => (field, HasHadWrongClock) = (value, HasHadWrongClock || value != TimeSpan.Zero);
     }
+
+    /// <summary>By how many millionths its monotonic clock runs too fast. Negative for a slow clock.</summary>
+    public long DriftPerMillion { get; } = simulation.NextDriftPerMillion();
 
     /// <summary>The hybrid clocks of other nodes may still show that error.</summary>
     public bool HasHadWrongClock { get; private set; }
@@ -106,6 +103,7 @@ internal sealed class SimulatedNode(
         Note(_starts == 1 ? "starts" : "starts again");
         _process = compose(this, new Seams(_transport, new SimulatedTime(simulation, life), random, new TraceLogger(simulation, Name)));
         simulation.Network.Listen(life);
+        simulation.Leases.Add(_process);
         simulation.Schedule(TimeSpan.Zero, life, _process.Start);
     }
 

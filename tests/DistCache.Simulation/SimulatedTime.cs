@@ -2,30 +2,55 @@ using DistCache.Protocol;
 
 namespace DistCache.Simulation;
 
-/// <summary>The clock of one life: monotonic time is the simulation's, without what its machine slept; the wall clock is wrong by what the node's is.</summary>
+/// <summary>
+/// The clocks of one life. The monotonic clock and the timers run at the speed of the node's machine, and the monotonic clock stands still
+/// while the machine sleeps. The wall clock is wrong by the node's error. It also drifts, but is steered back, as NTP does.
+/// </summary>
 internal sealed class SimulatedTime(Simulation simulation, Life life) : TimeProvider, IEventLoop
 {
+    private const long Million = 1_000_000;
+
+    /// <summary>A drifting wall clock turns back towards the true time at this distance.</summary>
+    private const long LargestWanderTicks = TimeSpan.TicksPerMillisecond / 2;
+
     private static readonly DateTimeOffset Start = new(2026, 11, 21, 0, 0, 0, TimeSpan.Zero);
 
     /// <summary>No two machines were started at the same time.</summary>
     private readonly long _uptime = TimeSpan.FromDays(1 + life.Node.Number).Ticks;
 
+    private readonly long _drift = life.Node.DriftPerMillion;
+
+    public Life Life => life;
+
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
+
+    private long DriftedTicks => simulation.Now * _drift / Million;
+
+    private TimeSpan Wander =>
+        TimeSpan.FromTicks(Math.Sign(_drift) * Math.Abs((Math.Abs(DriftedTicks) % (2 * LargestWanderTicks)) - LargestWanderTicks));
 
     public override long GetTimestamp()
     {
         simulation.CountClockRead();
-        return _uptime + simulation.Now - life.SleptTicks;
+        return _uptime + simulation.Now + DriftedTicks - life.SleptTicks;
     }
 
-    public override DateTimeOffset GetUtcNow() => TrueTime(simulation) + life.Node.ClockError;
+    public override DateTimeOffset GetUtcNow() => TrueTime(simulation) + life.Node.ClockError + Wander;
+
+    /// <summary>The true time until the monotonic clock shows this timestamp; zero for none, or if it has passed.</summary>
+    public TimeSpan TrueTimeUntil(long? timestamp) =>
+        GetTimestamp() is var now && timestamp > now ? ToTrueTime(TimeSpan.FromTicks(timestamp.Value - now)) : TimeSpan.Zero;
+
+    /// <summary>The true time in which the monotonic clock advances by at least this duration.</summary>
+    public TimeSpan ToTrueTime(TimeSpan duration) =>
+        _drift == 0 || duration <= TimeSpan.Zero ? duration : (duration * ((double)Million / (Million + _drift))) + TimeSpan.FromTicks(2);
 
     /// <summary>By a clock that is right.</summary>
     public static DateTimeOffset TrueTime(Simulation simulation) => Start + simulation.Elapsed;
 
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {
-        var timer = new SimulatedTimer(simulation, life, callback, state);
+        var timer = new SimulatedTimer(simulation, this, callback, state);
         timer.Change(dueTime, period);
         return timer;
     }
@@ -43,7 +68,7 @@ internal sealed class SimulatedTime(Simulation simulation, Life life) : TimeProv
         protected override IEnumerable<Task> GetScheduledTasks() => [];
     }
 
-    private sealed class SimulatedTimer(Simulation simulation, Life life, TimerCallback callback, object? state) : ITimer
+    private sealed class SimulatedTimer(Simulation simulation, SimulatedTime time, TimerCallback callback, object? state) : ITimer
     {
         private Event? _next;
 
@@ -52,7 +77,7 @@ internal sealed class SimulatedTime(Simulation simulation, Life life) : TimeProv
             Dispose();
             if (dueTime >= TimeSpan.Zero)
             {
-                _next = simulation.Schedule(dueTime, life, () => Fire(period));
+                _next = simulation.Schedule(time.ToTrueTime(dueTime), time.Life, () => Fire(period));
             }
 
             return true;

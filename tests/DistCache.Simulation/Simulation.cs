@@ -1,4 +1,5 @@
 using DistCache.Protocol;
+using DistCache.Simulation.Checkers;
 using DistCache.TestHarness;
 
 namespace DistCache.Simulation;
@@ -19,6 +20,7 @@ internal sealed class Simulation : IDisposable
     private readonly SynchronizationContext? _outerContext = SynchronizationContext.Current;
     private readonly int _thread = Environment.CurrentManagedThreadId;
     private readonly List<SimulatedNode> _nodes = [];
+    private readonly Random _driftRandom;
     private volatile string? _escape;
     private int _clockReads;
     private long _sequence;
@@ -29,6 +31,8 @@ internal sealed class Simulation : IDisposable
     {
         Seed = seed;
         Random = new Random(seed);
+        _driftRandom = new Random(seed ^ 0xD21F);
+        Leases = new LeaseCheck(this);
         Network = new SimulatedNetwork(this);
         SynchronizationContext.SetSynchronizationContext(null);
     }
@@ -39,6 +43,12 @@ internal sealed class Simulation : IDisposable
     public Random Random { get; }
 
     public SimulatedNetwork Network { get; }
+
+    public Conditions Conditions { get; } = SwarmRun.Current?.Conditions ?? Conditions.Ideal;
+
+    public Tally Tally { get; } = SwarmRun.Current?.Tally ?? new();
+
+    public LeaseCheck Leases { get; }
 
     public Trace Trace { get; } = new();
 
@@ -60,6 +70,17 @@ internal sealed class Simulation : IDisposable
     public string Fingerprint => $"seed {Seed}: {Steps} steps, {Network.Messages} messages, trace {Trace.Digest:x16}";
 
     public void Add(SimulatedNode node) => _nodes.Add(node);
+
+    /// <summary>Takes a node out of the run that has ended and never starts again.</summary>
+    public void Remove(SimulatedNode node) => _nodes.Remove(node);
+
+    /// <summary>The drift of a new machine's clock. Most clocks are at one of the limits, where a lease has the least margin.</summary>
+    public long NextDriftPerMillion()
+    {
+        var drift = (long)(Conditions.DriftPerMillion * Math.Clamp((8 * _driftRandom.NextDouble()) - 4, -1, 1));
+        Tally.Reach(drift == 0 ? Goal.None : Goal.Drift);
+        return drift;
+    }
 
     /// <summary>Does something after a delay, as part of a life: never if that has ended, later if it is paused.</summary>
     public Event Schedule(TimeSpan delay, Life? life, Action action)

@@ -16,11 +16,10 @@ public sealed class ApplicationSwarm
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Calls_ThatAreCancelledAtRandom_KeepThePromisesAndLeaveNothingBehind(int batch) => Seeds.Run(batch, Run, unlessSet: 24);
+    public void Calls_ThatAreCancelledAtRandom_KeepThePromisesAndLeaveNothingBehind(SeedBatch batch) => Seeds.Run(batch, "application");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Calls_WithClients_KeepThePromisesAndLeaveNothingBehind(int batch) =>
-        Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 10);
+    public void Calls_WithClients_KeepThePromisesAndLeaveNothingBehind(SeedBatch batch) => Seeds.Run(batch, "application-clients");
 
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed) => Run(seed, clients: 0);

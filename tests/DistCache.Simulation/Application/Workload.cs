@@ -197,6 +197,7 @@ internal sealed class Workload
             Fail(life, $"it got the lock with the token {held.Token} after {_lastToken}; another caller holds the lock: {_isLocked}");
         }
 
+        _simulation.Leases.Watch(held, life);
         (_isLocked, _lastToken) = (true, held.Token);
         await WorkAsync(life);
         _isLocked = false;

@@ -14,6 +14,7 @@ public sealed class CounterScenarios
     /// </summary>
     [Test]
     [Category("Slow")]
+    [ShortRun]
     public void Increments_BesidePlainSets_LoseNeither([Range(1, 10)] int seed)
     {
         using var cluster = new CacheCluster(3, seed).Form();
@@ -32,6 +33,7 @@ public sealed class CounterScenarios
     /// <summary>For less than it takes to suspect a member, so nothing else tells the nodes of it.</summary>
     [Test]
     [Category("Slow")]
+    [ShortRun]
     public void Increments_WhileTwoOwnersCannotReachEachOther_AreAllThere([Range(1, 4)] int seed)
     {
         using var cluster = new CacheCluster(4, seed).Form();
@@ -53,13 +55,13 @@ public sealed class CounterScenarios
     public void Increment_WhileAReleasedNodeIsAMember_IsRefusedUntilItIsUpgraded()
     {
         using var cluster = new CacheCluster(3).Form();
-        cluster.Nodes[2].Features = PeerFeatures.None;
+        cluster.Nodes[2].MissingFeatures = ~PeerFeatures.None;
         var history = new KeyHistory(cluster, "k");
         Assert.That(Run(cluster, history.IncrementAsync(cluster.Nodes[0], 1)).Outcome, Is.EqualTo(ChangeOutcome.NotUpgraded));
         Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Data.Changes.FindOutdatedMember()?.Name.ToString(), Is.EqualTo("n2"));
 
         cluster.Nodes[2].Crash();
-        cluster.Nodes[2].Features = PeerFeatures.Changes;
+        cluster.Nodes[2].MissingFeatures = ~PeerFeatures.Changes;
         cluster.Nodes[2].Start();
         cluster.Settle();
         Assert.That(Run(cluster, history.IncrementAsync(cluster.Nodes[0], 1)).Number, Is.EqualTo(1));

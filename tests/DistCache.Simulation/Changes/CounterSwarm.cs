@@ -18,18 +18,17 @@ public sealed class CounterSwarm
     private static readonly TimeSpan Era = TimeSpan.FromSeconds(4);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Changes_UnderFaultsOfEveryKindButCuts_AreLinearizable(int batch) => Seeds.Run(batch, Run, unlessSet: 40);
+    public void Changes_UnderFaultsOfEveryKindButCuts_AreLinearizable(SeedBatch batch) => Seeds.Run(batch, "counter");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Changes_WithClients_AreLinearizable(int batch) => Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 10);
+    public void Changes_WithClients_AreLinearizable(SeedBatch batch) => Seeds.Run(batch, "counter-clients");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Changes_WithPatches_AreLinearizable(int batch) =>
-        Seeds.Run(batch, static seed => Run(seed, clients: 1, sendsPatches: true), unlessSet: 10);
+    public void Changes_WithPatches_AreLinearizable(SeedBatch batch) => Seeds.Run(batch, "counter-patches");
 
     internal static string Run(int seed) => Run(seed, clients: 0);
 
-    private static string Run(int seed, int clients, bool sendsPatches = false)
+    internal static string Run(int seed, int clients, bool sendsPatches = false)
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions { ReplicaCount = shape.Next(1, 3), WriteAck = (WriteAck)shape.Next(3) };
@@ -70,7 +69,6 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
     private TimeSpan _eraEnd;
     private bool _isOn;
     private bool _isSplit;
-    private TimeSpan _forgivenUntil;
 
     /// <summary>How many changes were made.</summary>
     public int Made { get; private set; }
@@ -81,22 +79,12 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
     public void Start(double changesPerSecond)
     {
         _isOn = true;
+        cluster.Judge.ServerLost += EndKeysOf;
         var pause = TimeSpan.FromSeconds(1 / changesPerSecond);
         foreach (var node in cluster.Nodes.Concat(cluster.Nodes))
         {
             _simulation.Schedule(pause * _simulation.Random.NextDouble(), null, () => Change(node, pause));
         }
-    }
-
-    /// <summary>Moves the callers to new keys. The histories of the current keys are checked only up to the given time.</summary>
-    private void BeginAgain(TimeSpan at)
-    {
-        foreach (var history in _current)
-        {
-            history.End(at);
-        }
-
-        _eraEnd = default;
     }
 
     public void Stop()
@@ -110,6 +98,7 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
         foreach (var history in _histories)
         {
             Assert.That(history.FindFault(), Is.Null, _simulation.Describe);
+            history.CountResults();
         }
     }
 
@@ -130,13 +119,8 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
         _isSplit = cluster.HasTwoClusters() || (_isSplit && !cluster.IsSettled());
         if (_isSplit)
         {
-            BeginAgain(_simulation.Elapsed);
-        }
-
-        if (cluster.History.ForgivenUntil > _forgivenUntil)
-        {
-            _forgivenUntil = cluster.History.ForgivenUntil;
-            BeginAgain(_forgivenUntil);
+            Array.ForEach(_current, history => history.End(_simulation.Elapsed, Excuse.UpdatedInPartition));
+            _eraEnd = default;
         }
 
         var isReady = node.IsRunning && !node.IsPaused && CacheCluster.CacheOf(node) is { HasStopped: false, Membership.HasJoined: true };
@@ -160,16 +144,31 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
         if (_simulation.Elapsed >= _eraEnd)
         {
             _eraEnd = _simulation.Elapsed + era;
-            _current =
-            [
-                .. Enumerable
-                    .Range(0, keys)
-                    .Select(i => new KeyHistory(cluster, $"k{_histories.Count + i}") { MayBeRenewed = true, SendsPatches = sendsPatches }),
-            ];
-            _histories.AddRange(_current);
+            _current = [.. Enumerable.Range(0, keys).Select(_ => AddKey())];
         }
 
         return _current[_simulation.Random.Next(keys)];
+    }
+
+    private KeyHistory AddKey()
+    {
+        _histories.Add(new KeyHistory(cluster, $"k{_histories.Count}") { MayBeRenewed = true, SendsPatches = sendsPatches });
+        return _histories[^1];
+    }
+
+    /// <summary>Replaces the keys whose latest version no other server can answer with.</summary>
+    private void EndKeysOf(CacheProcess lost)
+    {
+        var others = _simulation.RunningNodes.Where(node => !node.IsPaused && node.Process != lost).Select(CacheCluster.CacheOf).ToArray();
+        for (var i = 0; i < _current.Length; i++)
+        {
+            var history = _current[i];
+            if (history.VersionAt(lost) is var version && version != default && others.All(other => history.VersionAt(other) < version))
+            {
+                history.End(_simulation.Elapsed, Excuse.OwnersCrashed);
+                _current[i] = AddKey();
+            }
+        }
     }
 
     private async Task<ChangeReply> ChangeAsync(SimulatedNode node, KeyHistory history) =>

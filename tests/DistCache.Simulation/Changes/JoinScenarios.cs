@@ -13,6 +13,7 @@ public sealed class JoinScenarios
     private const int Counters = 16;
 
     [Test]
+    [ShortRun]
     public void Increments_WhileANodeJoins_AreEachAppliedOnce([Range(1, 4)] int seed)
     {
         using var cluster = new CacheCluster(2, seed).Form();

@@ -24,6 +24,7 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
     /// <summary>The value of each version that a caller was told.</summary>
     private readonly Dictionary<EntryVersion, byte[]> _known = [];
     private TimeSpan _end = TimeSpan.MaxValue;
+    private Excuse? _excuse;
     private long _lastSet = 1_000_000;
 
     public string Key { get; } = key;
@@ -42,7 +43,18 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
     public EntryVersion Newest { get; private set; }
 
     /// <summary>Ignores all results after this time, because a split or the loss of too many copies has ended the guarantee.</summary>
-    public void End(TimeSpan at) => _end = _end < at ? _end : at;
+    public void End(TimeSpan at, Excuse excuse) => (_end, _excuse) = _end < at ? (_end, _excuse) : (at, excuse);
+
+    public EntryVersion VersionAt(CacheProcess process) => process.Store.VersionOf(_key);
+
+    /// <summary>Adds the operations with a known result to the run's tally.</summary>
+    public void CountResults()
+    {
+        foreach (var end in _operations.Select(static operation => operation.Ended?.End).OfType<TimeSpan>())
+        {
+            cluster.Simulation.Tally.CountRead(end > _end ? _excuse : null);
+        }
+    }
 
     public Task<ChangeReply> IncrementAsync(SimulatedNode node, long by) =>
         RunAsync(

@@ -19,9 +19,9 @@ public sealed class LateRequestSwarm
     private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(3);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Writes_ThatFailed_ReplaceNoLaterWrite(int batch) => Seeds.Run(batch, Run, unlessSet: 20);
+    public void Writes_ThatFailed_ReplaceNoLaterWrite(SeedBatch batch) => Seeds.Run(batch, "late-request");
 
-    private static void Run(int seed)
+    internal static string Run(int seed)
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions { ReplicaCount = shape.Next(1, 3), WriteAck = (WriteAck)shape.Next(3) };
@@ -49,6 +49,7 @@ public sealed class LateRequestSwarm
         cluster.CheckEverything();
         cluster.CheckErrors();
         Assert.That(callers.Select(static caller => caller.Status), Is.All.EqualTo(TaskStatus.RanToCompletion));
+        return cluster.Simulation.Fingerprint;
     }
 
     private sealed class Caller(CacheCluster cluster, int number)

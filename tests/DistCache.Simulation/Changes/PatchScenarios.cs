@@ -56,7 +56,7 @@ public sealed class PatchScenarios : IDisposable
     [Test]
     public void Owners_OfAnEarlierRelease_GetNoPatch([Values] bool isLeader)
     {
-        NodeOf(isLeader ? SlotRole.Primary : SlotRole.Replica).Features &= ~PeerFeatures.Patches;
+        NodeOf(isLeader ? SlotRole.Primary : SlotRole.Replica).MissingFeatures = PeerFeatures.Patches;
 
         AssertStored(Run(Patch()), isLeader ? typeof(CompareAndSetRequest) : typeof(PatchRequest), typeof(ChangeCopyRequest));
     }

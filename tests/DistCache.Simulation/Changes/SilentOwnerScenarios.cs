@@ -13,6 +13,7 @@ public sealed class SilentOwnerScenarios
     private static readonly byte[] Key = "counter"u8.ToArray();
 
     [Test]
+    [ShortRun]
     public void Counter_WhoseOwnersAreSilent_IsRefusedUntilTheyAreBack(
         [Values] bool arePaused,
         [Values(0, 1, 2)] int secondsApart,
@@ -35,6 +36,7 @@ public sealed class SilentOwnerScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Counter_WithOneOwnerBack_GoesOn([Range(1, 3)] int seed)
     {
         using var cluster = Form(seed, out var owners);
@@ -49,6 +51,7 @@ public sealed class SilentOwnerScenarios
     /// An orchestrator replaces the silent nodes. The new ones have never seen the slot map in which those owned the key.
     /// </summary>
     [Test]
+    [ShortRun]
     public void Counter_WhoseOwnersAreSilent_IsRefusedByNodesThatJoinToo([Values(0, 2, 15)] int afterSeconds, [Range(1, 3)] int seed)
     {
         using var cluster = Form(seed, out var owners);
@@ -65,6 +68,7 @@ public sealed class SilentOwnerScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Counter_WithOneOwnerRestartedAndOneSilent_IsRefused([Range(0, 1)] int restarted, [Range(1, 2)] int seed)
     {
         using var cluster = Form(seed, out var owners);
@@ -77,6 +81,7 @@ public sealed class SilentOwnerScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Counter_WhoseOwnersWentSilentAfterItsCopiesWereRestored_GoesOn([Range(1, 3)] int seed)
     {
         using var cluster = Form(seed, out var owners);
@@ -91,6 +96,7 @@ public sealed class SilentOwnerScenarios
 
     /// <summary>The first node once owned all slots alone. The others have imported them since.</summary>
     [Test]
+    [ShortRun]
     public void NewKeys_WithOnlyOneNodeSilent_AreNotRefused([Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(5, seed, options: new ReplicationOptions { MinimumMembers = 3 });
@@ -115,6 +121,7 @@ public sealed class SilentOwnerScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Counter_WhoseSecondOwnerCrashesAfterTheCopiesWereRestored_GoesOnWhenThatOwnerLeadsAgain([Range(1, 3)] int seed)
     {
         using var cluster = Form(seed, out var owners);
@@ -225,6 +232,7 @@ public sealed class SilentOwnerScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Tokens_OfHoldersOnTwoSidesOfASplit_Differ([Values] bool haveMet, [Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(2, seed);

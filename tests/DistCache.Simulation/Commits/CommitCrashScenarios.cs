@@ -21,6 +21,7 @@ public sealed class CommitCrashScenarios
     private static IEnumerable<string> Commands => Cases.Keys;
 
     [Test]
+    [ShortRun(OneCaseIn = 5)]
     public void Crash_AtEachMessage_LeavesAllWritesOrNone([ValueSource(nameof(Commands))] string command) =>
         Assert.That(
             Outcomes(Cases[command], static () => new(new(3))).Distinct(),
@@ -28,6 +29,7 @@ public sealed class CommitCrashScenarios
         );
 
     [Test]
+    [Category("Extended")]
     public void Crash_WithThreeCopiesAndAClient_LeavesAllWritesOrNone() =>
         Assert.That(
             Outcomes(Cases["script"], static () => new(new(4, options: new() { ReplicaCount = 2 }, clients: 1))).Distinct(),

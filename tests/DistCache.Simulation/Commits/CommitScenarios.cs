@@ -185,6 +185,7 @@ public sealed class CommitScenarios
 
     [Test]
     [Category("Slow")]
+    [ShortRun]
     public void Commits_WhileNodesJoinAndTheLeaderLeaves_AreWholeAndAppliedOnce([Range(1, 4)] int seed)
     {
         using var port = new PortCluster(new(3, seed));

@@ -16,7 +16,7 @@ internal sealed class PortCluster : IDisposable
         Cluster = cluster ?? new CacheCluster(3);
         foreach (var node in Cluster.Nodes.Where(_ => !hasCommits))
         {
-            node.Features &= ~(PeerFeatures.Commits | PeerFeatures.GuardedCommits);
+            node.MissingFeatures = PeerFeatures.Commits | PeerFeatures.GuardedCommits;
         }
 
         var owners = Cluster.Form().OwnersOf("k", Cluster.Nodes[0]);

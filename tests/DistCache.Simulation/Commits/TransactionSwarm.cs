@@ -12,7 +12,7 @@ public sealed class TransactionSwarm
     private const int Crashes = 4;
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Transactions_BesideScriptsAndCrashes_AreNeverSeenOrStoredInPart(int batch) => Seeds.Run(batch, Run, unlessSet: 12);
+    public void Transactions_BesideScriptsAndCrashes_AreNeverSeenOrStoredInPart(SeedBatch batch) => Seeds.Run(batch, "transaction");
 
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed)

@@ -39,6 +39,7 @@ internal sealed class DeploymentScenarios
     }
 
     [Test]
+    [ShortRun(OneCaseIn = 3)]
     public void Version_CrashesInALoopAndIsRolledBack_EverythingRecovers([Values(1, 2, 3)] int replicas, [Values(6, 24)] int seconds)
     {
         Form(new Shape(replicas));
@@ -49,6 +50,7 @@ internal sealed class DeploymentScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Version_ReplacesAllInstancesCrashesAndIsRolledBack_EverythingRecovers([Values(1, 2, 3)] int seed)
     {
         _deployment = new Deployment(new Shape(2), seed);
@@ -62,6 +64,7 @@ internal sealed class DeploymentScenarios
     }
 
     [Test]
+    [ShortRun(OneCaseIn = 4)]
     public void Host_WithTwoOfThreeInstancesDies_EverythingRecovers([Values(0, 30)] int lagSeconds, [Values(10, 300)] int listedSeconds)
     {
         Form(new Shape(3) { Hosts = 2, LongestLag = lagSeconds * Second });
@@ -79,6 +82,7 @@ internal sealed class DeploymentScenarios
     }
 
     [Test]
+    [ShortRun(OneCaseIn = 2)]
     public void TwoServers_ReturnWithTheirVolumesAtNewAddresses_EverythingRecoversWithAllEntries([Values(0, 30)] int lagSeconds)
     {
         Form(new Shape(3, HasDisks: true) { Hosts = 2, LongestLag = lagSeconds * Second });
@@ -120,6 +124,7 @@ internal sealed class DeploymentScenarios
     }
 
     [Test]
+    [ShortRun(OneCaseIn = 7)]
     public void Split_WhoseSourceDropsOneSide_MovesTheSingletonToTheListedSideAndHeals(
         [Values(1, 2)] int droppedOfThree,
         [Values(SourceInSplit.DropsAndFails, SourceInSplit.DropsAndAnswers, SourceInSplit.DropsAndReplaces)] SourceInSplit source,

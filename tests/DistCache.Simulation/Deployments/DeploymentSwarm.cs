@@ -7,10 +7,10 @@ namespace DistCache.Simulation.Deployments;
 public sealed class DeploymentSwarm
 {
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Deployments_WithoutDisks_KeepThePromisesAndRecover(int batch) => Seeds.Run(batch, RunWithoutDisks, unlessSet: 24);
+    public void Deployments_WithoutDisks_KeepThePromisesAndRecover(SeedBatch batch) => Seeds.Run(batch, "deployment");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Deployments_WithDisks_KeepThePromisesAndRecover(int batch) => Seeds.Run(batch, RunWithDisks, unlessSet: 16);
+    public void Deployments_WithDisks_KeepThePromisesAndRecover(SeedBatch batch) => Seeds.Run(batch, "deployment-disks");
 
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string RunWithoutDisks(int seed) => Run(seed, hasDisks: false);

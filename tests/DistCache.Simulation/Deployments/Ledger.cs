@@ -62,6 +62,7 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
         var stalled = Array.FindAll(platform.Running, instance => isAnyImporting && instance.Life.IsPaused);
         return value =>
         {
+            simulation.Tally.CountRead(NameExcuse(key, value, start, areFilesLoading: loading.Length > 0));
             var acknowledged = Acknowledged(key, Horizon(start)).ToArray();
             if (acknowledged is [.., var last] && value >= last.Value)
             {
@@ -112,7 +113,7 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
         {
             var copies = survivors.Select(survivor => HeldBy(survivor, key)).OrderDescending();
             var (lost, left) = (HeldBy(ended, key), copies.ElementAtOrDefault(hasJustReturned ? 1 : 0));
-            entries.RemoveAll(entry => entry.Value > left && entry.Value <= lost);
+            entries.ForEach(entry => entry.IsDestroyed |= entry.Value > left && entry.Value <= lost);
             foreach (var entry in entries.Where(entry => isKilled && entry.Value <= lost))
             {
                 entry.HasLostTwoHolders |= simulation.Elapsed - entry.HolderKilledAt < SameMoment;
@@ -136,7 +137,17 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
         view.Find(identity.Name) is { IsLive: true } member && member.Record.Identity == identity;
 
     private IEnumerable<Entry> Acknowledged(string key, TimeSpan before) =>
-        (_entries.GetValueOrDefault(key) ?? []).Where(entry => entry.AcknowledgedAt < before);
+        (_entries.GetValueOrDefault(key) ?? []).Where(entry => entry.AcknowledgedAt < before && !entry.IsDestroyed);
+
+    /// <summary>The row for a read that lacks the last acknowledged value. <see cref="BeginRead"/> decides whether it applies.</summary>
+    private Excuse? NameExcuse(string key, int? value, TimeSpan start, bool areFilesLoading) =>
+        _entries.GetValueOrDefault(key)?.FindLast(entry => entry.AcknowledgedAt < start) is not { } last || value >= last.Value ? null
+        : last.IsDestroyed || last.HasLostTwoHolders ? (value is null ? Excuse.OwnersCrashed : Excuse.OlderCopySurvived)
+        : last.AcknowledgedAt >= troubles.FirstSince(TroubleKind.Split, start - AfterSplit) ? Excuse.Partition
+        : last.AcknowledgedAt >= Horizon(start) ? Excuse.WrittenInTrouble
+        : areFilesLoading ? Excuse.FilesWait
+        : value is null ? Excuse.OwnersSilent
+        : Excuse.HoldersAway;
 
     /// <summary>A read that begins at this time owes the values that were acknowledged before the result.</summary>
     private TimeSpan Horizon(TimeSpan start) =>
@@ -165,6 +176,9 @@ internal sealed class Ledger(Simulation simulation, Platform platform, Troubles 
     internal sealed record Entry(int Value)
     {
         public TimeSpan AcknowledgedAt { get; set; } = Troubles.Never;
+
+        /// <summary>A fault has ended the last process that held the value.</summary>
+        public bool IsDestroyed { get; set; }
 
         public TimeSpan? HolderKilledAt { get; set; }
 

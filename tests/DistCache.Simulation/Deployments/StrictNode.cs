@@ -22,7 +22,6 @@ internal static class StrictNode
             options.Persistence.Folder = "/data/cache";
         }
 
-        node.Features = NodeMembership.FeaturesOf(options);
         var settings = NodeMembership.SettingsOf(options, node.Address);
         var disk = shape.HasDisks ? node.Disk.Mount(node.Life) : null;
         return new CacheProcess(seams, own => new MembershipProcess(node, own, settings, seeds), options, disk);

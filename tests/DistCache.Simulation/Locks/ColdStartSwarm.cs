@@ -15,7 +15,7 @@ public sealed class ColdStartSwarm
     private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(10);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Lock_ThatAllNodesWantAtTheirStart_GetsAHolder(int batch) => Seeds.Run(batch, Run, unlessSet: 9);
+    public void Lock_ThatAllNodesWantAtTheirStart_GetsAHolder(SeedBatch batch) => Seeds.Run(batch, "cold-start");
 
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed)

@@ -76,6 +76,7 @@ internal sealed class Contenders(Simulation simulation, string name, TimeSpan le
             Violations.Add($"At {simulation.Elapsed} {life.Node.Name} got {name} with the token {held.Token} after {_lastToken}.");
         }
 
+        simulation.Leases.Watch(held, life);
         _lastToken = held.Token;
         Terms.Add(life.Node);
         _holders.Add((life, held));

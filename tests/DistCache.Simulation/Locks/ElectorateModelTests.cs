@@ -4,6 +4,7 @@ namespace DistCache.Simulation.Locks;
 
 /// <summary>Lets the model checker Spin search all states of tests/models/electorate.pml.</summary>
 [Category("Processes")]
+[Category("Extended")]
 public sealed class ElectorateModelTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);

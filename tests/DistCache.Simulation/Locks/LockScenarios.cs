@@ -365,7 +365,7 @@ public sealed class LockScenarios
     public void RenewingLock_WithTooFewUpgradedMembers_NamesAnOldNode()
     {
         Form(nodes: 2, minimumMembers: 2);
-        _cluster.Nodes[1].Features &= ~PeerFeatures.Witness;
+        _cluster.Nodes[1].MissingFeatures = PeerFeatures.Witness;
         _cluster.Members.Network.Loses = static message => message is StampedRequest { Request: WitnessRequest };
 
         var refused = CacheOf(_cluster.Nodes[0]).LockAndRenewAsync(Name).AsTask();

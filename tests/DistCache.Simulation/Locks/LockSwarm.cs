@@ -15,16 +15,15 @@ public sealed class LockSwarm
     private static readonly TimeSpan Calm = TimeSpan.FromSeconds(3);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void RenewingLocks_UnderRandomFaults_HaveOneHolderAndForgetNoWaiter(int batch) => Seeds.Run(batch, Run, unlessSet: 24);
+    public void RenewingLocks_UnderRandomFaults_HaveOneHolderAndForgetNoWaiter(SeedBatch batch) => Seeds.Run(batch, "lock");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void RenewingLocks_WithClients_HaveOneHolderAndForgetNoWaiter(int batch) =>
-        Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 10);
+    public void RenewingLocks_WithClients_HaveOneHolderAndForgetNoWaiter(SeedBatch batch) => Seeds.Run(batch, "lock-clients");
 
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed) => Run(seed, clients: 0);
 
-    private static string Run(int seed, int clients)
+    internal static string Run(int seed, int clients)
     {
         var shape = new Random(seed);
         var nodes = shape.Next(3, 6);

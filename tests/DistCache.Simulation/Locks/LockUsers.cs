@@ -141,6 +141,7 @@ internal sealed class LockUsers
     private async Task HoldAsync(Holder holder)
     {
         Judge(holder);
+        _simulation.Leases.Watch(holder.Lock, holder.Life);
         _holders.Add(holder);
         try
         {

@@ -122,6 +122,7 @@ internal sealed class MajorityChangeScenarios : MajorityScenario
     }
 
     [Test]
+    [Category("Extended")]
     public void HundredServers_SendNothingWhileIdle_AndAFewRequestsEachForAChange()
     {
         const int Servers = 100;

@@ -11,7 +11,7 @@ namespace DistCache.Simulation.Locks;
 public sealed class MajoritySwarm
 {
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void RenewingLocks_WhileMembersComeAndGo_HaveOneHolderAndReturnToTheMajority(int batch) => Seeds.Run(batch, Run, unlessSet: 32);
+    public void RenewingLocks_WhileMembersComeAndGo_HaveOneHolderAndReturnToTheMajority(SeedBatch batch) => Seeds.Run(batch, "majority");
 
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed)

@@ -11,6 +11,8 @@ internal sealed class Cluster : IDisposable
     private readonly Func<SimulatedNode, Seams, Func<Seams, MembershipProcess>, IProcess> _compose;
     private readonly List<PeerAddress> _seeds = [];
     private readonly int _replicaCount;
+    private int _added;
+    private (MembershipView[] Views, bool AreOne) _lastComparison = ([], true);
 
     /// <param name="nodes">How many there are at first.</param>
     /// <param name="profile">How patient they are.</param>
@@ -69,7 +71,7 @@ internal sealed class Cluster : IDisposable
 
     public SimulatedNode Add(string? name = null)
     {
-        var number = Nodes.Count;
+        var number = _added++;
         var address = new PeerAddress($"n{number}", 7_600);
         var node = new SimulatedNode(Simulation, number, name ?? $"n{number}", address, (self, seams) =>
             _compose(self, seams, own => new MembershipProcess(
@@ -117,7 +119,17 @@ internal sealed class Cluster : IDisposable
     public IEnumerable<SimulatedNode> Others(params SimulatedNode[] except) => Simulation.RunningNodes.Except(except);
 
     /// <summary>Every running node sees exactly the running ones, and counts the same of them for the table.</summary>
-    public bool IsOne() => OneView.Difference(Simulation) is null;
+    public bool IsOne()
+    {
+        // Views are immutable, and change far less often than this is asked.
+        var views = Simulation.RunningNodes.Select(ViewOf);
+        if (!views.SequenceEqual(_lastComparison.Views, ReferenceEqualityComparer.Instance))
+        {
+            _lastComparison = ([.. views], OneView.Difference(Simulation) is null);
+        }
+
+        return _lastComparison.AreOne;
+    }
 
     public TimeSpan Converge(TimeSpan limit)
     {

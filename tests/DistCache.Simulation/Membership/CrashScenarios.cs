@@ -8,6 +8,7 @@ public sealed class CrashScenarios
     private const int Repetitions = 9;
 
     [Test]
+    [ShortRun]
     public void Crash_OfOneSilently_AgreedOnWithinTheMedian([Values(3, 5, 10)] int nodes, [Values] ClusterProfile profile)
     {
         var times = Enumerable.Range(1, Repetitions).Select(seed => Detect(nodes, profile, seed, crashes: 1)).Order().ToArray();
@@ -17,6 +18,7 @@ public sealed class CrashScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Crash_OfTwoAtOnceSilently_AgreedOnWithinTheMedian([Values(3, 5, 10)] int nodes, [Values] ClusterProfile profile)
     {
         var times = Enumerable.Range(1, Repetitions).Select(seed => Detect(nodes, profile, seed, crashes: 2)).Order().ToArray();
@@ -30,9 +32,9 @@ public sealed class CrashScenarios
 
     [TestCase(3, 2)]
     [TestCase(10, 3)]
-    [TestCase(100, 1)]
-    [TestCase(100, 2)]
-    [TestCase(100, 33)]
+    [TestCase(100, 1, Category = "Extended")]
+    [TestCase(100, 2, Category = "Extended")]
+    [TestCase(100, 33, Category = "Extended")]
     [Category("Slow")]
     public void Crash_OfManySilently_AgreedOnBelowTheMaximumOfTheSuspicion(int nodes, int crashes)
     {
@@ -54,10 +56,10 @@ public sealed class CrashScenarios
     [TestCase(10, 1, ClusterProfile.Fast)]
     [TestCase(10, 3, ClusterProfile.Lan)]
     [TestCase(10, 3, ClusterProfile.Fast)]
-    [TestCase(100, 1, ClusterProfile.Lan)]
-    [TestCase(100, 1, ClusterProfile.Fast)]
-    [TestCase(100, 33, ClusterProfile.Lan)]
-    [TestCase(100, 33, ClusterProfile.Fast)]
+    [TestCase(100, 1, ClusterProfile.Lan, Category = "Extended")]
+    [TestCase(100, 1, ClusterProfile.Fast, Category = "Extended")]
+    [TestCase(100, 33, ClusterProfile.Lan, Category = "Extended")]
+    [TestCase(100, 33, ClusterProfile.Fast, Category = "Extended")]
     [Category("Slow")]
     public void Crash_AddressesRefuse_AgreedOnWithinTwoSeconds(int nodes, int crashes, ClusterProfile profile)
     {
@@ -80,6 +82,7 @@ public sealed class CrashScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Restart_FasterThanDetection_MovesNothing([Values(3, 5, 10)] int nodes, [Values] ClusterProfile profile)
     {
         using var cluster = new Cluster(nodes, profile).Form();
@@ -134,7 +137,7 @@ public sealed class CrashScenarios
     [TestCase(3)]
     [TestCase(5)]
     [TestCase(10)]
-    [TestCase(100)]
+    [TestCase(100, Category = "Extended")]
     [Category("Slow")]
     public void Restart_OfAllInAnyOrder_OneClusterAgain(int nodes)
     {
@@ -239,6 +242,7 @@ public sealed class CrashScenarios
 
     /// <summary>The others look for the former node there, and must not learn of the new one by that.</summary>
     [Test]
+    [ShortRun]
     public void Start_NameOfALiveProcessAtTheAddressOfADeadOne_IsRefusedAndChangesNothing([Values(4, 10)] int nodes, [Range(1, 5)] int seed)
     {
         using var cluster = new Cluster(nodes, ClusterProfile.Lan, seed).Form();

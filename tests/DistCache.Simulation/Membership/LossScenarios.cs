@@ -8,6 +8,7 @@ public sealed class LossScenarios
     /// <summary>When messages are lost by chance, chance decides when a member is first given up; a minute after that, at the latest, it is over.</summary>
     [Test]
     [Category("Slow")]
+    [ShortRun]
     public void Loss_OnOneNodesLinks_AtMostOneRemovalAndReturnThenNone(
         [Values(3, 5, 10)] int nodes,
         [Values] ClusterProfile profile,
@@ -29,6 +30,7 @@ public sealed class LossScenarios
 
     [Test]
     [Category("Slow")]
+    [ShortRun]
     public void Loss_OneWay_AtMostOneRemovalThenNone(
         [Values(3, 5, 10)] int nodes,
         [Values] ClusterProfile profile,
@@ -53,6 +55,7 @@ public sealed class LossScenarios
 
     [Test]
     [Category("Slow")]
+    [ShortRun]
     public void FlipFlop_TwentySecondsOnAndOff_AtMostOneRemovalAndReturnThenNone(
         [Values(3, 5, 10)] int nodes,
         [Values] ClusterProfile profile,

@@ -1,3 +1,4 @@
+using DistCache.Hosting;
 using DistCache.Membership;
 using DistCache.Protocol;
 
@@ -12,6 +13,7 @@ internal sealed class MembershipProcess : IProcess
     public MembershipProcess(SimulatedNode node, Seams seams, MembershipSettings settings, ISeedSource seeds)
     {
         _node = node;
+        Features = NodeMembership.FeaturesOf(new() { Cluster = { Role = settings.IsClient ? ClusterRole.Client : ClusterRole.Server } });
         Loop = new GossipLoop(settings, seams.Transport, seams.Time, seams.Random, seeds, seams.Logger);
         _last = Loop.View;
         Loop.ViewChanged += Changed;
@@ -20,6 +22,8 @@ internal sealed class MembershipProcess : IProcess
     public GossipLoop Loop { get; }
 
     public NodeIdentity Identity => Loop.Self;
+
+    public PeerFeatures Features { get; }
 
     MembershipProcess IProcess.Membership => this;
 
@@ -60,6 +64,7 @@ internal sealed class MembershipProcess : IProcess
         _node.Simulation.CheckThread();
         var before = _last;
         _last = view;
+        _node.Simulation.Tally.Reach(view.Members.Any(static member => member.State == MemberState.Dead) ? Goal.DeclaredDead : Goal.None);
         foreach (var checker in _node.Simulation.Checkers)
         {
             checker.CheckView(_node, before, view);

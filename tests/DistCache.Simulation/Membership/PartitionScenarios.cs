@@ -14,6 +14,7 @@ public sealed class PartitionScenarios
 
     [Test]
     [Category("Slow")]
+    [ShortRun(OneCaseIn = 3)]
     public void Partition_Healed_OneViewWithinTwoRedials(
         [Values(3, 5, 10)] int nodes,
         [Values(Shape.One, Shape.Minority, Shape.Half, Shape.Bridge)] Shape shape,
@@ -24,6 +25,7 @@ public sealed class PartitionScenarios
     /// <summary>Three in a ring are whole: each has both others for neighbours.</summary>
     [Test]
     [Category("Slow")]
+    [ShortRun(OneCaseIn = 3)]
     public void Partition_IntoARingHealed_OneViewWithinTwoRedials(
         [Values(5, 10)] int nodes,
         [Values(5, 30, 120, 600)] int seconds,
@@ -42,6 +44,7 @@ public sealed class PartitionScenarios
 
     [Test]
     [Category("Slow")]
+    [Category("Extended")]
     public void Partition_OfAHundredInHalvesHealed_OneView() => Split(100, Shape.Half, 60, ClusterProfile.Lan);
 
     [TestCase(4)]

@@ -7,6 +7,7 @@ public sealed class PauseScenarios
 {
     [Test]
     [Category("Slow")]
+    [ShortRun]
     public void Pause_BelowTheMinimumOfTheSuspicion_MovesNothing(
         [Values(3, 5, 10, 100)] int nodes,
         [Values] ClusterProfile profile,
@@ -27,6 +28,7 @@ public sealed class PauseScenarios
 
     [Test]
     [Category("Slow")]
+    [ShortRun]
     public void Pause_AboveTheMaximumOfTheSuspicion_MovesOnce(
         [Values(3, 5, 10, 100)] int nodes,
         [Values] ClusterProfile profile,
@@ -48,6 +50,7 @@ public sealed class PauseScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Pause_InBetween_MovesAtMostOnce([Values(3, 5, 10)] int nodes, [Values] ClusterProfile profile, [Range(1, 5)] int seed)
     {
         using var cluster = new Cluster(nodes, profile, seed).Form();
@@ -84,6 +87,7 @@ public sealed class PauseScenarios
 
     /// <summary>Until then all count who have started together: one that is suspected just when that ends has begun to count with the others.</summary>
     [Test]
+    [ShortRun]
     public void Pause_WhileTheFirstSettleWindowEnds_MovesNothing(
         [Values(3, 5)] int nodes,
         [Values] ClusterProfile profile,

@@ -7,6 +7,7 @@ namespace DistCache.Simulation.Membership;
 public sealed class SettlingScenarios
 {
     [Test]
+    [ShortRun]
     public void Quarantine_DiedTwiceInTenMinutes_CountsNowhereForFiveThenEverywhere(
         [Values(3, 5, 10)] int nodes,
         [Values] ClusterProfile profile
@@ -65,6 +66,7 @@ public sealed class SettlingScenarios
     /// of another, which would lose its slots meanwhile.
     /// </summary>
     [Test]
+    [ShortRun]
     public void ColdStart_WhileClientsKeepJoining_NoServerLosesItsSlots([Values] ClusterProfile profile, [Range(1, 20)] int seed)
     {
         using var cluster = new Cluster(3, profile, seed);
@@ -101,6 +103,7 @@ public sealed class SettlingScenarios
     /// way of the news.
     /// </summary>
     [Test]
+    [ShortRun]
     public void Join_OneMoreBeforeEachSettleWindowEnds_TablesDifferForNoLongerThanNewsTravels(
         [Values] ClusterProfile profile,
         [Values(0.6, 0.8)] double windows,
@@ -126,6 +129,7 @@ public sealed class SettlingScenarios
     /// It is back before anybody missed it and keeps its place with those who saw it before; a newcomer that finds it first must know that, too.
     /// </summary>
     [Test]
+    [ShortRun]
     public void Join_WhileAnotherOneStartsAnew_TablesDifferForNoLongerThanNewsTravels(
         [Values] ClusterProfile profile,
         [Range(1, 10)] int seed
@@ -146,6 +150,7 @@ public sealed class SettlingScenarios
 
     /// <summary>Another process takes its work over, under another name, before the place of the dead is given to others.</summary>
     [Test]
+    [ShortRun]
     public void Join_WhileADeadOneKeepsItsPlace_TablesDifferForNoLongerThanNewsTravels(
         [Values] ClusterProfile profile,
         [Range(1, 5)] int seed

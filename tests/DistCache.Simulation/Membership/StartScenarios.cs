@@ -8,6 +8,7 @@ namespace DistCache.Simulation.Membership;
 public sealed class StartScenarios
 {
     [Test]
+    [ShortRun]
     public void Start_AllAtOnce_OneCluster([Values(3, 5, 10, 100)] int nodes, [Values(1, 2, 3)] int seed)
     {
         using var cluster = new Cluster(nodes, ClusterProfile.Lan, seed);
@@ -22,6 +23,7 @@ public sealed class StartScenarios
 
     /// <summary>Its new life seems to be an earlier one: it takes one above what is about, of which nobody who answered it has heard.</summary>
     [Test]
+    [ShortRun]
     public void Restart_ByAnEarlierClockLongAfterItsDeath_CountsForItselfAsForTheOthers(
         [Values] ClusterProfile profile,
         [Range(1, 3)] int seed
@@ -45,6 +47,7 @@ public sealed class StartScenarios
 
     /// <summary>Whom the rumour misses hears of it by a probe or an exchange, seconds later.</summary>
     [Test]
+    [Category("Extended")]
     public void Join_WhereNobodyReadsOrWrites_IsKnownToAllAsSoonAsRumoursTravel([Values(7, 8, 9)] int nodes)
     {
         var missed = Enumerable.Range(1, 200).Where(seed => !IsKnownSoon(nodes, seed));
@@ -52,6 +55,7 @@ public sealed class StartScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Start_InEveryOrder_OneCluster([Values(3, 5, 10)] int nodes, [Values(0, 50, 2_000)] int millisecondsBetween)
     {
         // All orders of three, and a sample of the others'.

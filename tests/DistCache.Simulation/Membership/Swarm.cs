@@ -12,9 +12,9 @@ public sealed class Swarm
     private static readonly TimeSpan Peace = TimeSpan.FromMinutes(3);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Faults_OfEveryKindAtRandom_EndInOneView(int batch) => Seeds.Run(batch, Run, unlessSet: 100);
+    public void Faults_OfEveryKindAtRandom_EndInOneView(SeedBatch batch) => Seeds.Run(batch, "membership");
 
-    private static void Run(int seed)
+    internal static string Run(int seed)
     {
         var shape = new Random(seed);
         using var cluster = new Cluster(shape.Next(1, 8), (ClusterProfile)shape.Next(2), seed, seeds: shape.Next(1, 4));
@@ -36,5 +36,6 @@ public sealed class Swarm
 
         // The views may differ briefly, because nodes can end a member's quarantine a second apart.
         cluster.Simulation.RunUntil(cluster.IsOne, TimeSpan.FromSeconds(2), "the one view lasts");
+        return cluster.Simulation.Fingerprint;
     }
 }

@@ -47,6 +47,7 @@ internal sealed class DroppedTombstoneScenarios : DiskScenarios
     }
 
     [Test]
+    [ShortRun(OneCaseIn = 4)]
     public void FullNodes_ThatEndTogetherWhileTheyDropTombstones_LoadAllTheirFiles([Values] bool haveCrashed, [Values(0, 10)] int apart)
     {
         using var cluster = new CacheCluster(3, sizeLimit: 1 << 20, disks: 3).Form();

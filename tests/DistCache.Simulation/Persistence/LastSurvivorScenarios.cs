@@ -65,7 +65,6 @@ internal sealed class LastSurvivorScenarios : DiskScenarios
         for (var i = 0; i < 3; i++)
         {
             var added = cluster.Members.Add();
-            added.Features |= PeerFeatures.Persistence;
             StartAndWait(cluster, [added]);
             added.Crash();
             cluster.Simulation.Run(Pause);

@@ -9,6 +9,7 @@ internal sealed class LessRoomScenarios : DiskScenarios
     private static readonly string[] Keys = [.. Enumerable.Range(0, 600).Select(static i => $"key{i}")];
 
     [Test]
+    [ShortRun(OneCaseIn = 5)]
     public void Cluster_ThatGetsItsMemoryBack_HasAllEntries_AndNoRemovedOne(
         [Values("crash", "save", "stop", "rolling stop", "rolling crash")] string how,
         [ValueSource(nameof(Seeds))] int seed

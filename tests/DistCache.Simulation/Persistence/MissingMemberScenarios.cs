@@ -77,6 +77,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
 
     [Test]
     [Category("Slow")]
+    [ShortRun(OneCaseIn = 2)]
     public void Minority_ThatWaitsInVain_AcceptsChangesAfterFiveMinutes_AndSetsItsFilesAsideInTheEnd([Values] bool restarts)
     {
         using var cluster = Filled(3);
@@ -121,6 +122,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
     /// <summary>Two nodes that died long ago must not vouch for each other.</summary>
     [Test]
     [Category("Slow")]
+    [ShortRun(OneCaseIn = 2)]
     public void Members_ThatWereGivenUp_BringNothingBack([Values] bool startFirst)
     {
         using var cluster = Filled(5, new ReplicationOptions { TombstoneLifetime = TimeSpan.FromMinutes(10) });

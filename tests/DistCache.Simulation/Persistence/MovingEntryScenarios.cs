@@ -10,13 +10,13 @@ internal sealed class MovingEntryScenarios : DiskScenarios
 
     /// <summary>The old owner must keep its entries until the new one has synced them, however late that one got them.</summary>
     [Test]
+    [ShortRun]
     public void Entries_ThatReachTheirNewOwnerLate_SurviveALossOfPowerJustAfterTheHandOff([Range(1, 4)] int seed)
     {
         using var cluster = Filled(nodes: 1, seed, new ReplicationOptions { ReplicaCount = 0 }, disks: 2);
         var handoff = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Repair.Handoff;
         cluster.Members.Network.Loses = IsMovingEntries;
         var added = cluster.Members.Add();
-        added.Features |= PeerFeatures.Persistence;
         added.Start();
         cluster.Simulation.Run(TimeSpan.FromSeconds(8 + (0.25 * seed)));
         cluster.Members.Network.Loses = null;

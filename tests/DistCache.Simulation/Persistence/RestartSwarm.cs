@@ -15,9 +15,12 @@ namespace DistCache.Simulation.Persistence;
 /// </summary>
 public sealed class RestartSwarm
 {
+    private const int SavedEntriesRead = 801;
+
     /// <summary>Crashes during a load (72), a deletion (166), a first round of the log (315) and a hand-off (233, 802, 877, 1081).</summary>
     [Test]
     [Category("Slow")]
+    [Category("Extended")]
     public void Crash_AtAnAwkwardMoment_LosesNothingAndBringsNothingBack([Values(72, 166, 233, 315, 802, 877, 1081)] int seed) => Run(seed);
 
     /// <summary>Two of three nodes go on after a restart without the node that stopped last. Then that node starts first.</summary>
@@ -26,7 +29,7 @@ public sealed class RestartSwarm
     public void Start_OfANodeThatMissedARunOfTheOthers_BringsNothingBack() => Run(seed: 953);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Nodes_ThatStopAndStartInAnyOrder_LoseNothingAndBringNothingBack(int batch) => Seeds.Run(batch, Run, unlessSet: 16);
+    public void Nodes_ThatStopAndStartInAnyOrder_LoseNothingAndBringNothingBack(SeedBatch batch) => Seeds.Run(batch, "restart");
 
     public static string Run(int seed) => Run(seed, hasTier: false);
 
@@ -52,6 +55,8 @@ public sealed class RestartSwarm
         // In its first ten minutes a cluster forgets no removal, so only an older one has a horizon.
         cluster.Simulation.Run(TimeSpan.FromMinutes(seed % 3 == 0 ? 11 : 0));
         new RestartRun(cluster, shape).Run(steps: 10);
+        var hasLoaded = cluster.Simulation.Trace.Events.Keys.Any(static logged => logged.EventId == SavedEntriesRead);
+        cluster.Simulation.Tally.Reach(hasLoaded ? Goal.FileLoad : Goal.None);
         cluster.CheckDiskHits();
         return cluster.Simulation.Fingerprint;
     }

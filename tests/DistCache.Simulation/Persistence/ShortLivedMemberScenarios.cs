@@ -71,7 +71,6 @@ internal sealed class ShortLivedMemberScenarios : DiskScenarios
     private static SimulatedNode Add(CacheCluster cluster)
     {
         var node = cluster.Members.Add();
-        node.Features |= PeerFeatures.Persistence;
         node.Start();
         return node;
     }

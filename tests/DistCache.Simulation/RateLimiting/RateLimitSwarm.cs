@@ -17,10 +17,10 @@ public sealed class RateLimitSwarm
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(4);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Permits_WhileTheMembersAreStable_StayWithinTheBound(int batch) => Seeds.Run(batch, Run, unlessSet: 12);
+    public void Permits_WhileTheMembersAreStable_StayWithinTheBound(SeedBatch batch) => Seeds.Run(batch, "rate-limit");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Permits_WithClients_StayWithinTheBound(int batch) => Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 6);
+    public void Permits_WithClients_StayWithinTheBound(SeedBatch batch) => Seeds.Run(batch, "rate-limit-clients");
 
     internal static DistCacheRateLimiters LimitersOf(CacheProcess cache)
     {
@@ -30,7 +30,7 @@ public sealed class RateLimitSwarm
 
     internal static string Run(int seed) => Run(seed, clients: 0);
 
-    private static string Run(int seed, int clients)
+    internal static string Run(int seed, int clients)
     {
         var shape = new Random(seed);
         var nodes = shape.Next(3, 6);

@@ -30,6 +30,7 @@ public sealed class AddressScenarios
 
     [Test]
     [Category("Slow")]
+    [ShortRun(OneCaseIn = 3)]
     public void WrongAddress_OfOneNode_LeavesReadsRightAndLogsQuiet(
         [Values] Address address,
         [Values] bool isThereFirst,
@@ -61,6 +62,7 @@ public sealed class AddressScenarios
     /// </summary>
     [Test]
     [Category("Slow")]
+    [Category("Extended")]
     public void WrongAddress_ForMoreThanAnHour_ChangesNothing()
     {
         using var cluster = Started(Address.Refuses, isThereFirst: false, seed: 1);
@@ -83,6 +85,7 @@ public sealed class AddressScenarios
     }
 
     [Test]
+    [ShortRun]
     public void WrongAddress_WhereTheNodeAnswersLater_MakesItAnOwner([Range(1, 2)] int seed)
     {
         using var cluster = Started(Address.Refuses, isThereFirst: false, seed);
@@ -100,6 +103,7 @@ public sealed class AddressScenarios
 
     /// <summary>It may have taken copies before it was given up, and nobody tells it what became of them.</summary>
     [Test]
+    [ShortRun]
     public void WrongAddress_BesideOneOwnerThatIsPaused_ShowsNothingOld([Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(2, seed);

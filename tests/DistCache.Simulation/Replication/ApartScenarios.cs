@@ -18,21 +18,16 @@ public sealed class ApartScenarios
     private static readonly TimeSpan ReunionLimit = TimeSpan.FromSeconds(60);
 
     /// <summary>Who is on which side, and which of the sides stays.</summary>
-    private static readonly object[] Cuts =
-    [
-        new object[] { "012|34", 0 },
-        new object[] { "01|234", 1 },
-        new object[] { "01|23", 0 },
-        new object[] { "03|12", 0 },
-        new object[] { "0|1", 0 },
-        new object[] { "0|12", 1 },
-        new object[] { "0|12|345", 2 },
-        new object[] { "01|23|4", 0 },
-        new object[] { "0|1|2", 0 },
-        new object[] { "012345|6", 0 },
-    ];
-
-    [TestCaseSource(nameof(Cuts))]
+    [TestCase("012|34", 0, Category = "Extended")]
+    [TestCase("01|234", 1, Category = "Extended")]
+    [TestCase("01|23", 0)]
+    [TestCase("03|12", 0, Category = "Extended")]
+    [TestCase("0|1", 0)]
+    [TestCase("0|12", 1)]
+    [TestCase("0|12|345", 2, Category = "Extended")]
+    [TestCase("01|23|4", 0, Category = "Extended")]
+    [TestCase("0|1|2", 0, Category = "Extended")]
+    [TestCase("012345|6", 0, Category = "Extended")]
     public void SmallerSide_BeginsAnew_AndNothingItHeldIsSeen(string cut, int stays)
     {
         using var cluster = Form(cut, out var sides);
@@ -76,10 +71,10 @@ public sealed class ApartScenarios
     /// strangers, in the first round, it may show what they hold, so it is read when all is over.
     /// </summary>
     [TestCase("012|34", 0, 4, 0)]
-    [TestCase("012|34", 2, 3, 0)]
-    [TestCase("012|34", 1, 4, 0)]
-    [TestCase("034|12", 0, 2, 0)]
-    [TestCase("01|234", 1, 2, 1)]
+    [TestCase("012|34", 2, 3, 0, Category = "Extended")]
+    [TestCase("012|34", 1, 4, 0, Category = "Extended")]
+    [TestCase("034|12", 0, 2, 0, Category = "Extended")]
+    [TestCase("01|234", 1, 2, 1, Category = "Extended")]
     public void NodesThatStartedWhileApart_OnBothSides_ChangeNothing(string cut, int here, int there, int stays)
     {
         using var cluster = Form(cut, out var sides);
@@ -104,8 +99,8 @@ public sealed class ApartScenarios
 
     /// <summary>A node of the smaller side that started anew while apart has its old copies from the others, and is known to none of the larger.</summary>
     [TestCase("012|34", 4, 0)]
-    [TestCase("012|34", 3, 0)]
-    [TestCase("01|234", 1, 1)]
+    [TestCase("012|34", 3, 0, Category = "Extended")]
+    [TestCase("01|234", 1, 1, Category = "Extended")]
     public void NodeThatStartedWhileApart_BringsNothingBack(string cut, int restarted, int stays)
     {
         using var cluster = Form(cut, out var sides);
@@ -151,6 +146,7 @@ public sealed class ApartScenarios
 
     /// <summary>Under load on every node, with cuts at other moments.</summary>
     [Test]
+    [ShortRun]
     public void Reunion_UnderLoad_LosesNoWriteOfTheLargerSide([Range(1, 6)] int seed)
     {
         using var cluster = new CacheCluster(5, seed, Keys, new ReplicationOptions { TombstoneLifetime = Lifetime }).Form();
@@ -158,7 +154,7 @@ public sealed class ApartScenarios
         cluster.Simulation.Run(TooLong);
         WriteAll(cluster, sides[0][0]);
         cluster.Simulation.Run(TimeSpan.FromSeconds(1));
-        cluster.JudgesReads = false;
+        cluster.Judge.ExpectsFaults = true;
         cluster.StartLoad(on: sides[0]);
         var lives = LivesOf(cluster);
         cluster.Members.Network.Heal();
@@ -173,6 +169,7 @@ public sealed class ApartScenarios
     /// anew: as a debt, as a comparison and as a transfer, with other delays for each seed.
     /// </summary>
     [Test]
+    [ShortRun(OneCaseIn = 2)]
     public void BeginningAnew_WhileCopiesAreOnTheirWay_TakesNoneOfThem([Values(1, 2)] int beginner, [Range(1, 4)] int seed)
     {
         var begins = TimeSpan.MaxValue;

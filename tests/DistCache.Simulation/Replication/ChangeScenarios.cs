@@ -63,6 +63,7 @@ public sealed class ChangeScenarios
     }
 
     [Test]
+    [ShortRun]
     public void RollingRestart_Graceful_UnderLoad([Range(1, 3)] int seed)
     {
         using var cluster = Loaded(3, seed, OperationsPerSecond);
@@ -96,9 +97,10 @@ public sealed class ChangeScenarios
 
     /// <summary>
     /// Nodes change their tables up to half a second after each other: for as long a write may be disowned by all who own its key by its writer's table, and
-    /// by everybody else. Reads are promised nothing meanwhile, but must be right afterwards.
+    /// by everybody else. A read may lack such a write meanwhile, but must be right afterwards.
     /// </summary>
     [Test]
+    [ShortRun]
     public void TablesThatDiffer_ForHalfASecond_FailNoWrite(
         [Values(0, 1)] int replicaCount,
         [Values] bool newcomerIsLast,
@@ -106,7 +108,7 @@ public sealed class ChangeScenarios
     )
     {
         using var cluster = new CacheCluster(3, seed, options: new ReplicationOptions { ReplicaCount = replicaCount }).Form();
-        cluster.JudgesReads = false;
+        cluster.Judge.ExpectsFaults = true;
         cluster.StartLoad();
         CacheCluster.CacheOf(cluster.Nodes[1]).SlotMapDelay = HalfASecond / 2;
         CacheCluster.CacheOf(cluster.Nodes[2]).SlotMapDelay = newcomerIsLast ? TimeSpan.Zero : HalfASecond;
@@ -126,6 +128,7 @@ public sealed class ChangeScenarios
     /// Two nodes join at once, and the reader's table has them before their own. Both disown the keys that only they own, and no node has a new session's key.
     /// </summary>
     [Test]
+    [ShortRun]
     public void TablesThatDiffer_ForHalfASecond_FailNoReadOfAMissingKey([Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(1, seed).Form();
@@ -154,10 +157,11 @@ public sealed class ChangeScenarios
 
     /// <summary>An owner dies while they differ: the other one may disown the key by its table.</summary>
     [Test]
+    [ShortRun]
     public void Crash_WhileTablesDiffer_FailsNoWrite([Values(0.9, 1.1, 1.3, 1.5)] double secondsAfterTheJoin, [Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(4, seed).Form();
-        cluster.JudgesReads = false;
+        cluster.Judge.ExpectsFaults = true;
         cluster.StartLoad(operationsPerSecond: 150);
         CacheCluster.CacheOf(cluster.Nodes[1]).SlotMapDelay = HalfASecond / 2;
         var newcomer = cluster.Members.Add();
@@ -174,10 +178,11 @@ public sealed class ChangeScenarios
 
     /// <summary>Nothing but the node's own word says when the next one may go; each goes without a word.</summary>
     [Test]
+    [ShortRun]
     public void RollingRestart_ByCrash_WhenTheNodeSaysThatItMay_LosesNothing([Range(1, 3)] int seed)
     {
         using var cluster = Loaded(3, seed);
-        cluster.JudgesReads = false;
+        cluster.Judge.ExpectsFaults = true;
         var waited = 0;
         foreach (var node in cluster.Nodes)
         {
@@ -234,7 +239,7 @@ public sealed class ChangeScenarios
         cluster.Nodes[1].Start();
         if (isRead)
         {
-            cluster.JudgesReads = false;
+            cluster.Judge.ExpectsFaults = true;
             cluster.StartLoad(on: [cluster.Nodes[0]]);
         }
 

@@ -9,6 +9,7 @@ public sealed class ClearScenarios
     private static readonly TimeSpan HeardWithin = TimeSpan.FromSeconds(2);
 
     [Test]
+    [ShortRun]
     public void Clear_WithClocksThatDiffer_RemovesAllThatWasAcknowledgedAndNothingElse([Range(1, 5)] int seed)
     {
         using var cluster = new CacheCluster(5, seed);
@@ -36,6 +37,7 @@ public sealed class ClearScenarios
 
     /// <summary>The writer's clock is ahead, and the node that clears has not heard of the write.</summary>
     [Test]
+    [ShortRun]
     public void Clear_RightAfterAWriteElsewhere_RemovesIt([Range(1, 5)] int seed)
     {
         using var cluster = new CacheCluster(5, seed);
@@ -81,6 +83,7 @@ public sealed class ClearScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Newcomer_AfterAClear_ServesNothingOfIt([Range(1, 5)] int seed)
     {
         using var cluster = new CacheCluster(3, seed).Form();
@@ -99,6 +102,7 @@ public sealed class ClearScenarios
     /// <summary>The others tell each other what only some have heard.</summary>
     [Test]
     [Category("Slow")]
+    [ShortRun]
     public void Clear_WhoseNodeCrashesMeanwhile_HoldsEverywhereOrNowhere([Range(1, 20)] int seed)
     {
         using var cluster = new CacheCluster(5, seed).Form();

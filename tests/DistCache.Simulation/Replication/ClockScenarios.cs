@@ -12,6 +12,7 @@ public sealed class ClockScenarios
     private static readonly TimeSpan RejoinLimit = TimeSpan.FromSeconds(60);
 
     [Test]
+    [ShortRun]
     public void Clock_TwoDaysAheadAtTheStartAndThenSetRight_LetsTheNodeJoin([Range(1, 5)] int seed)
     {
         using var cluster = new CacheCluster(3, seed);
@@ -43,6 +44,7 @@ public sealed class ClockScenarios
 
     /// <summary>As the containers of one machine. They refuse each other as soon as one goes on by its own clock.</summary>
     [Test]
+    [ShortRun]
     public void Clocks_OfAllTwoDaysAheadAndThenSetRight_MakeOneClusterAgain([Range(1, 5)] int seed)
     {
         using var cluster = new CacheCluster(3, seed);

@@ -6,14 +6,12 @@ namespace DistCache.Simulation.Replication;
 /// <summary>One sender's order, messages to one member, and requests, on a network that delays, reorders, repeats and loses.</summary>
 public sealed class EnvelopeScenarios
 {
-    /// <summary>Unless DISTCACHE_SEEDS says otherwise.</summary>
-    private const int SeedsUnlessSet = 10;
-
     private const int LargeBytes = 100_000;
 
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
     [Test]
+    [ShortRun]
     public void Messages_OfAnySizeThatAreNotAwaited_ArriveInTheOrderOfTheCalls([Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(2, seed).Form();
@@ -120,7 +118,7 @@ public sealed class EnvelopeScenarios
         var asked = Request(cluster, cluster.Nodes[0], cluster.Nodes[1], 7);
         cluster.Simulation.Run(0.5 * Second);
 
-        cluster.Nodes[1].Features &= ~PeerFeatures.Envelopes;
+        cluster.Nodes[1].MissingFeatures = PeerFeatures.Envelopes;
         cluster.Simulation.Run(2 * Second);
 
         Assert.That(Ended(asked).Outcome, Is.EqualTo(RequestOutcome.Unsupported));
@@ -143,7 +141,7 @@ public sealed class EnvelopeScenarios
     {
         using var cluster = new CacheCluster(2).Form();
         var (from, to) = (cluster.Nodes[0], cluster.Nodes[1]);
-        to.Features &= ~PeerFeatures.Envelopes;
+        to.MissingFeatures = PeerFeatures.Envelopes;
         var (heard, batches) = (Listen(to), 0);
         cluster.Members.Network.Sent = (_, sent) => batches += sent is StampedRequest { Request: EnvelopesRequest } ? 1 : 0;
         for (var i = 0; i < 20; i++)
@@ -213,9 +211,9 @@ public sealed class EnvelopeScenarios
     }
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Messages_UnderFaults_KeepTheirOrderAndEveryCallEnds(int batch) => Seeds.Run(batch, SendUnderFaults, SeedsUnlessSet);
+    public void Messages_UnderFaults_KeepTheirOrderAndEveryCallEnds(SeedBatch batch) => Seeds.Run(batch, "envelope");
 
-    private static void SendUnderFaults(int seed)
+    internal static string SendUnderFaults(int seed)
     {
         using var cluster = new CacheCluster(4, seed, keys: 4).Form();
         var (random, faults) = (cluster.Simulation.Random, new CacheFaults(cluster, withCuts: true));
@@ -264,6 +262,7 @@ public sealed class EnvelopeScenarios
         Assert.That(all, Has.Count.GreaterThan(calls.Count / 4), "many arrive, so the order is not kept by dropping all");
         Assert.That(cluster.Simulation.RunningNodes.Select(static node => BusOf(node).OpenRequests), Is.All.Zero);
         Assert.That(cluster.Simulation.Trace.Errors, Is.Empty, cluster.Simulation.Describe);
+        return cluster.Simulation.Fingerprint;
     }
 
     private static MessageBus BusOf(SimulatedNode node) => CacheCluster.CacheOf(node).Messages;

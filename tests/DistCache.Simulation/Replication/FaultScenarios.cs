@@ -75,6 +75,7 @@ public sealed class FaultScenarios
 
     /// <summary>Nobody counts for the table then but by having started with all others.</summary>
     [Test]
+    [ShortRun]
     public void Crash_BeforeTheSettleWindowIsOver_LosesNothingAndLeavesNoReadUnanswered([Range(1, 10)] int seed)
     {
         using var cluster = new CacheCluster(5, seed);
@@ -95,6 +96,7 @@ public sealed class FaultScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Restart_FasterThanDetection_LosesNothing([Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(3, seed).Form();
@@ -127,6 +129,7 @@ public sealed class FaultScenarios
     /// over whom they waited for in vain.
     /// </summary>
     [Test]
+    [ShortRun]
     public void Pause_InWhichWritersPassItOver_GivesNothingOld([Values(0.3, 0.52, 0.8, 0.99)] double seconds, [Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(3, seed).Form();
@@ -144,6 +147,7 @@ public sealed class FaultScenarios
 
     /// <summary>Its time is over when it goes on, and nobody had any to answer: the messages from before are lost.</summary>
     [Test]
+    [ShortRun]
     public void Pause_OfTheReader_InTheMiddleOfARead_IsAnsweredAfterwards(
         [Values(0, 0.1)] double secondsBefore,
         [Values(1.3, 3)] double seconds,
@@ -166,6 +170,7 @@ public sealed class FaultScenarios
     }
 
     [Test]
+    [ShortRun]
     public void DelayAndDuplication_BreakNoPromise([Range(1, 4)] int seed) =>
         RunOverBadLinks(seed, Link.Good with { MaximumDelay = TimeSpan.FromMilliseconds(60), Duplication = 0.3 }, staleness: TimeSpan.Zero);
 
@@ -174,6 +179,7 @@ public sealed class FaultScenarios
     /// round trips after all agree on the members, however long others would have passed it over.
     /// </summary>
     [Test]
+    [ShortRun]
     public void HealedCut_ShowsOlderValues_ForNoLongerThanATickOfTheDebts([Values(0.4, 0.9, 2, 6)] double seconds, [Range(1, 5)] int seed)
     {
         using var cluster = new CacheCluster(3, seed).Form();
@@ -194,6 +200,7 @@ public sealed class FaultScenarios
     /// ends when they are out of its table, if nothing else ends it.
     /// </summary>
     [Test]
+    [ShortRun]
     public void HealedCut_LeavesReadsUnanswered_ForNoLongerThanATableKeepsTheDead(
         [Values(3.6, 4, 4.4)] double seconds,
         [Range(1, 3)] int seed
@@ -219,6 +226,7 @@ public sealed class FaultScenarios
     /// hit. The stand-in's copy comes home within a round of <see cref="DistCache.Replication.SlotHandoff"/>, whoever else is silent.
     /// </summary>
     [Test]
+    [ShortRun]
     public void HedgedRead_OfAReplicaThatMissedAWrite_IsOldForNoLongerThanTheStandInKeepsIt([Range(1, 5)] int seed)
     {
         using var cluster = new CacheCluster(3, seed).Form();
@@ -254,6 +262,7 @@ public sealed class FaultScenarios
     /// </list>
     /// </summary>
     [Test]
+    [ShortRun]
     public void ContendedLargeWrite_AcknowledgedAsSuperseded_IsNoOlderAtTheReplica([Range(1, 5)] int seed)
     {
         using var cluster = new CacheCluster(3, seed).Form();
@@ -286,6 +295,7 @@ public sealed class FaultScenarios
     /// well, and says so.
     /// </summary>
     [Test]
+    [ShortRun]
     public void ContendedWrite_FromFarAway_IsAcknowledgedAsSuperseded([Range(1, 5)] int seed)
     {
         using var cluster = new CacheCluster(3, seed).Form();
@@ -308,6 +318,7 @@ public sealed class FaultScenarios
 
     /// <summary>A lost message cuts an owner off for a timeout, and so does one of those that pay what it missed: meanwhile a read may be old.</summary>
     [Test]
+    [ShortRun]
     public void Loss_LosesNoWrite_AndNoReadIsOlderThanATimeoutAndAHalf([Range(1, 4)] int seed) =>
         RunOverBadLinks(
             seed,
@@ -326,7 +337,7 @@ public sealed class FaultScenarios
     public void Split_WithWritesOnBothSides_EndsInTheLaterOnes(int nodes, int cutOff)
     {
         using var cluster = new CacheCluster(nodes, seed: nodes).Form();
-        cluster.JudgesReads = false;
+        cluster.Judge.ExpectsFaults = true;
         cluster.StartLoad();
         cluster.Simulation.Run(TimeSpan.FromSeconds(2));
         cluster.Members.Cut(cluster.Nodes.Take(cutOff), cluster.Nodes.Skip(cutOff));
@@ -338,12 +349,13 @@ public sealed class FaultScenarios
 
     /// <summary>No two sides see each other, each node sees its neighbours only, one sees both sides, or messages pass one way.</summary>
     [Test]
+    [ShortRun(OneCaseIn = 2)]
     public void PartitionOfOtherShapes_WithWritesEverywhere_EndsInTheLaterOnes(
         [Values("ring", "bridge", "one way", "each alone")] string shape
     )
     {
         using var cluster = new CacheCluster(5, seed: shape.Length).Form();
-        cluster.JudgesReads = false;
+        cluster.Judge.ExpectsFaults = true;
         cluster.StartLoad();
         cluster.Simulation.Run(TimeSpan.FromSeconds(2));
         foreach (

@@ -8,15 +8,13 @@ public sealed class MessageScenarios
 {
     private const int Publishers = 4;
 
-    /// <summary>Unless DISTCACHE_SEEDS says otherwise.</summary>
-    private const int SeedsUnlessSet = 12;
-
     private static readonly TimeSpan HeardWithin = TimeSpan.FromSeconds(2);
 
     /// <summary>For how long after its death a member counts as possibly cut off, as docs/guarantees.md states.</summary>
     private static readonly TimeSpan ReportedFor = TimeSpan.FromMinutes(5);
 
     [Test]
+    [ShortRun]
     public void Publish_OnAQuietNetwork_ReachesAllOnceAndNothingIsMissed([Range(1, 5)] int seed)
     {
         using var cluster = new CacheCluster(Publishers, seed).Form();
@@ -37,11 +35,11 @@ public sealed class MessageScenarios
     }
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Publish_UnderFaults_IsReceivedOnceOrHeardToBeMissed(int batch) => Seeds.Run(batch, PublishUnderFaults, SeedsUnlessSet);
+    public void Publish_UnderFaults_IsReceivedOnceOrHeardToBeMissed(SeedBatch batch) => Seeds.Run(batch, "publish");
 
     /// <summary>What the sample in the docs does: each node keeps what it has read, until it hears that it has changed.</summary>
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Watch_UnderFaults_LeavesNoStaleCopyAfterQuiet(int batch) => Seeds.Run(batch, WatchUnderFaults, SeedsUnlessSet);
+    public void Watch_UnderFaults_LeavesNoStaleCopyAfterQuiet(SeedBatch batch) => Seeds.Run(batch, "watch");
 
     [Test]
     public void Subscribe_AfterAMemberHasPublished_HearsThatItMayHaveMissedSomething()

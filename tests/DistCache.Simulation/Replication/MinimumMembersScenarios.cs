@@ -6,6 +6,7 @@ public sealed class MinimumMembersScenarios
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(5);
 
     [Test]
+    [ShortRun]
     public void SmallerSide_AfterOneLease_AcknowledgesNoWrite([Values(3, 5)] int nodes, [Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(nodes, seed, options: new ReplicationOptions { MinimumMembers = (nodes / 2) + 1 }).Form();

@@ -16,6 +16,7 @@ internal sealed class MissScenarios
     private static readonly (bool, int?) Missed = (true, null);
 
     [Test]
+    [ShortRun]
     public void Read_WhileTheOldInstanceStalls_IsNotAnswered([Values] ReadFrom readFrom, [Values] bool isClient, [Range(1, 2)] int seed)
     {
         using var deployment = new ImportingCluster(seed: seed, hasClient: isClient, options: new() { ReadFrom = readFrom }).Join();
@@ -116,6 +117,7 @@ internal sealed class MissScenarios
     /// from a pause begins that window again, and the others write meanwhile without that node.
     /// </summary>
     [Test]
+    [ShortRun]
     public void Read_OnANodeThatBeganAlone_WhileItsSlotMapIsPostponed_FindsTheClustersEntries([Range(1, 4)] int seed)
     {
         using var deployment = new ImportingCluster(servers: 3, seed);

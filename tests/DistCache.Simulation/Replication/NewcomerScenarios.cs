@@ -161,6 +161,7 @@ public sealed class NewcomerScenarios
 
     /// <summary>The starting owner imports from the silent one, so only a miss of their common keys cannot be proved.</summary>
     [Test]
+    [ShortRun]
     public void Read_WhileOneOwnerIsSilentAndTheOtherStillStarts_FindsEachStoredKey([Range(1, 3)] int seed)
     {
         using var cluster = WithSilentSeed(seed);
@@ -180,6 +181,7 @@ public sealed class NewcomerScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Write_WhileOneOwnerIsSilentAndTheOtherStillStarts_IsAcknowledged([Range(1, 3)] int seed)
     {
         using var cluster = WithSilentSeed(seed);

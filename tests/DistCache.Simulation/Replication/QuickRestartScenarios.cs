@@ -14,6 +14,7 @@ public sealed class QuickRestartScenarios
     private static readonly Link Slow = new(TimeSpan.FromMilliseconds(160), TimeSpan.FromMilliseconds(160));
 
     [Test]
+    [ShortRun]
     public void Write_AtAReplicaWhoseViewsComeLate_IsReadFromTheRestartedPrimary([Values] bool isRemoval, [Values(1, 2)] int seed)
     {
         using var cluster = new CacheCluster(4, seed).Form();
@@ -27,6 +28,7 @@ public sealed class QuickRestartScenarios
     }
 
     [Test]
+    [ShortRun]
     public void Write_AtAReplicaThatGetsNoGossip_IsReadFromTheRestartedPrimary([Values(1, 2)] int seed)
     {
         using var cluster = new CacheCluster(4, seed).Form();

@@ -165,7 +165,7 @@ public sealed class ReplicaReadScenarios : IDisposable
         Start();
         var old = _cluster.Nodes.Except(_owners).Single();
         old.Crash();
-        old.Features &= ~PeerFeatures.WaitsForMajority;
+        old.MissingFeatures = PeerFeatures.WaitsForMajority;
         old.Start();
         _cluster.Settle();
         ReadFor(3 * Second);

@@ -211,6 +211,7 @@ public sealed class ReturnScenarios
 
     /// <summary>Two owners took a slot over while the third was believed dead; it came back before the table could change. Found by swarm seed 56.</summary>
     [Test]
+    [ShortRun]
     public void Member_GivenUpForLessThanTheSettleWindow_IsAskedForWhatItWrote([Range(1, 4)] int seed)
     {
         using var cluster = new CacheCluster(3, seed, Keys).Form();

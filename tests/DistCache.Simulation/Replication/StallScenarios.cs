@@ -242,7 +242,7 @@ public sealed class StallScenarios : IDisposable
     private void Start(int nodes = 3, ReplicationOptions? options = null, bool hasOldNode = false)
     {
         _cluster = new CacheCluster(nodes, options: options, hasNearCopies: true, profile: ClusterProfile.Lan);
-        _cluster.Nodes[0].Features &= hasOldNode ? ~PeerFeatures.OwnerLeases : ~PeerFeatures.None;
+        _cluster.Nodes[0].MissingFeatures = hasOldNode ? PeerFeatures.OwnerLeases : PeerFeatures.None;
         _cluster.Form();
         _nodes = [.. _cluster.OwnersOf(Key, _cluster.Nodes[0]).Union(_cluster.Nodes)];
         Assert.That(Await(CacheOf(Other).WriteAsync(Key, 1), Second), Is.True);

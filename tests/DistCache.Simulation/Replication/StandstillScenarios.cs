@@ -138,6 +138,7 @@ public sealed class StandstillScenarios
     /// </summary>
     [Test]
     [Category("Slow")]
+    [ShortRun]
     public void StarvedNode_FailsNothing_AndComparesOnceAStandstill([Values(3, 5)] int nodes, [Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(nodes, seed).Form();

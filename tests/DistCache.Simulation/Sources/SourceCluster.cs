@@ -15,7 +15,6 @@ internal sealed class SourceCluster : IDisposable
     private readonly List<Item> _items = [];
     private bool _isOn;
     private bool _isDisturbed;
-    private TimeSpan _disturbedUntil = TimeSpan.MinValue;
 
     public SourceCluster(int nodes, int seed, SourceWrite write, long sizeLimit = CacheProcess.SizeLimit, int clients = 0)
     {
@@ -25,6 +24,7 @@ internal sealed class SourceCluster : IDisposable
         );
         Database = new SimulatedDatabase(Simulation);
         WithoutSource.UnionWith(clients > 0 ? Caches.Servers : []);
+        Caches.Judge.ServerLost += _ => ExcusePendingKeys(Excuse.PendingValueCrashed);
     }
 
     public CacheCluster Caches { get; }
@@ -38,7 +38,7 @@ internal sealed class SourceCluster : IDisposable
     /// <summary>The application on these nodes does not register the source when it starts.</summary>
     public HashSet<SimulatedNode> WithoutSource { get; } = [];
 
-    /// <summary>The number of keys that <see cref="Check"/> has checked.</summary>
+    /// <summary>The number of keys that <see cref="Check"/> has checked without an excuse.</summary>
     public int Judged { get; private set; }
 
     public SourceCluster Form()
@@ -54,7 +54,7 @@ internal sealed class SourceCluster : IDisposable
     {
         if (_items.Find(item => item.Key == key) is not { } item)
         {
-            _items.Add(item = new Item(key, Simulation.Elapsed));
+            _items.Add(item = new Item(key));
         }
 
         var call = SourceOf(node).WriteAsync(key, value);
@@ -103,18 +103,21 @@ internal sealed class SourceCluster : IDisposable
         Assert.That(isQuiet, () =>
             $"Not finished: {string.Join(", ", unfinished)}. The database lacks {string.Join(", ", _items.Where(item => !IsRight(item)))}. {Simulation.Describe()}"
         );
-        var judged = _items.Where(item => !IsForgiven(item)).ToArray();
-        foreach (var item in judged)
+        foreach (var item in _items)
         {
             foreach (var node in Simulation.RunningNodes.Where(node => SourceOf(node).IsReady))
             {
-                Assert.That(Read(node, item.Key), Is.EqualTo((true, Database[item.Key])), () =>
+                var isCurrent = Read(node, item.Key) == (true, Database[item.Key]);
+                Assert.That(isCurrent || item.Excuse is not null, () =>
                     $"{node.Name} reads another value of {item.Key} than the database has. {Simulation.Describe()}"
                 );
+                Simulation.Tally.CountRead(isCurrent && IsSaved(item) ? null : item.Excuse);
             }
+
+            Simulation.Tally.Reach(Database[item.Key] is null ? Goal.None : Goal.DatabaseWrite);
         }
 
-        Judged = judged.Length;
+        Judged = _items.Count(static item => item.Excuse is null);
         Caches.CheckErrors();
     }
 
@@ -127,14 +130,18 @@ internal sealed class SourceCluster : IDisposable
 
     public void Dispose() => Caches.Dispose();
 
-    private bool IsRight(Item item) =>
-        Database[item.Key] == item.Acknowledged || item.Unknown.Contains(Database[item.Key]) || IsForgiven(item);
+    private bool IsRight(Item item) => IsSaved(item) || item.Excuse is not null;
 
-    /// <summary>
-    /// Whether the key's writes may be lost: since its first write, too many nodes were away at once or the cluster was split.
-    /// </summary>
-    private bool IsForgiven(Item item) =>
-        item.Begun <= _disturbedUntil || (item.Begun <= Caches.History.ForgivenUntil && Caches.History.ForgivenUntil > TimeSpan.Zero);
+    private bool IsSaved(Item item) => Database[item.Key] == item.Acknowledged || item.Unknown.Contains(Database[item.Key]);
+
+    /// <summary>A fault can lose only the writes that have not reached the database yet.</summary>
+    private void ExcusePendingKeys(Excuse excuse)
+    {
+        foreach (var item in _items.Where(item => item.Unknown.Count > 0 || !IsSaved(item)))
+        {
+            item.Excuse ??= excuse;
+        }
+    }
 
     /// <summary>Whether several servers are away or the cluster is split, or the cluster has not settled since then.</summary>
     private bool IsDisturbed() =>
@@ -158,9 +165,9 @@ internal sealed class SourceCluster : IDisposable
 
             // The clocks are wrong, so a write that threw is certain to be older than the next one only in the same process.
             var node = ready.FirstOrDefault(node => node.Life == failedIn) ?? ready[Simulation.Random.Next(ready.Length)];
-            if (item is null || IsForgiven(item) || (failedIn is not null && failedIn != node.Life))
+            if (item is null || item.Excuse is not null || (failedIn is not null && failedIn != node.Life))
             {
-                _items.Add(item = new Item($"k{_items.Count}", Simulation.Elapsed));
+                _items.Add(item = new Item($"k{_items.Count}"));
             }
 
             var life = node.Life;
@@ -193,14 +200,18 @@ internal sealed class SourceCluster : IDisposable
         Simulation.Schedule(TimeSpan.FromMilliseconds(milliseconds * Simulation.Random.NextDouble()), null, pause.SetResult);
         await pause.Task;
         _isDisturbed = IsDisturbed();
-        _disturbedUntil = _isDisturbed ? Simulation.Elapsed : _disturbedUntil;
+        if (_isDisturbed)
+        {
+            ExcusePendingKeys(Excuse.OwnersAwayInTurn);
+        }
     }
 
-    private sealed class Item(string key, TimeSpan begun)
+    private sealed class Item(string key)
     {
         public string Key { get; } = key;
 
-        public TimeSpan Begun { get; } = begun;
+        /// <summary>Why the writes of this key may be lost; null if they must not be.</summary>
+        public Excuse? Excuse { get; set; }
 
         /// <summary>The last value that was acknowledged; null if the key was removed.</summary>
         public int? Acknowledged { get; set; }

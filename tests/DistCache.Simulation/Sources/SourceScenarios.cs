@@ -7,6 +7,7 @@ public sealed class SourceScenarios
 
     /// <summary>The key's writer sends its save, and is paused. Others save the value again, and then a newer one, before the first save arrives.</summary>
     [Test]
+    [ShortRun]
     public void Save_OfAFormerWriter_ArrivesLateAndChangesNothing([Range(1, 4)] int seed)
     {
         using var cluster = new SourceCluster(3, seed, SourceWrite.Behind).Form();
@@ -151,6 +152,7 @@ public sealed class SourceScenarios
 
     /// <summary>The database is away while all nodes stop, one after the other. The last one waits for it.</summary>
     [Test]
+    [ShortRun]
     public void Stop_OfAllNodes_SavesEverythingFirst([Range(1, 4)] int seed)
     {
         using var cluster = new SourceCluster(3, seed, SourceWrite.Behind).Form();

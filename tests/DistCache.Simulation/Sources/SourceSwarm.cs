@@ -14,15 +14,14 @@ public sealed class SourceSwarm
     private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(3);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Writes_UnderFaultsOfEveryKindButCuts_ReachTheDatabaseInOrder(int batch) => Seeds.Run(batch, Run, unlessSet: 12);
+    public void Writes_UnderFaultsOfEveryKindButCuts_ReachTheDatabaseInOrder(SeedBatch batch) => Seeds.Run(batch, "source");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Writes_WithClientsAndPlainServers_ReachTheDatabaseInOrder(int batch) =>
-        Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 10);
+    public void Writes_WithClientsAndPlainServers_ReachTheDatabaseInOrder(SeedBatch batch) => Seeds.Run(batch, "source-clients");
 
     internal static string Run(int seed) => Run(seed, clients: 0);
 
-    private static string Run(int seed, int clients)
+    internal static string Run(int seed, int clients)
     {
         var shape = new Random(seed);
         using var cluster = new SourceCluster(

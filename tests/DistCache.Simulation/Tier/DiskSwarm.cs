@@ -10,15 +10,15 @@ public sealed class DiskSwarm
     private const int Keys = 30;
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void FaultyDisks_NeverGiveAWrongOrRemovedValue(int batch) => Seeds.Run(batch, RunFaults, unlessSet: 6);
+    public void FaultyDisks_NeverGiveAWrongOrRemovedValue(SeedBatch batch) => Seeds.Run(batch, "disk-faults");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void HotValues_InFullRings_StayAtEveryOwner(int batch) => Seeds.Run(batch, RunFullRings, unlessSet: 3);
+    public void HotValues_InFullRings_StayAtEveryOwner(SeedBatch batch) => Seeds.Run(batch, "disk-rings");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void ConditionalWrites_OfValuesOnDisk_LoseNoUpdate(int batch) => Seeds.Run(batch, RunUpdates, unlessSet: 4);
+    public void ConditionalWrites_OfValuesOnDisk_LoseNoUpdate(SeedBatch batch) => Seeds.Run(batch, "disk-updates");
 
-    private static void RunFaults(int seed)
+    internal static string RunFaults(int seed)
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions
@@ -30,7 +30,7 @@ public sealed class DiskSwarm
         using var cluster = new CacheCluster(shape.Next(3, 5), seed, Keys, options, hasTier: true)
         {
             MayLoseValues = true,
-            JudgesWhileSlotMapsDiffer = false,
+            HasSlowChanges = true,
         };
         cluster.Form().StartLoad(operationsPerSecond: 15);
         for (var step = 0; step < 15; step++)
@@ -54,9 +54,10 @@ public sealed class DiskSwarm
         cluster.CheckErrors();
         cluster.CheckDiskHits();
         Assert.That(cluster.UnacknowledgedWrites, Is.Zero, cluster.Simulation.Describe);
+        return cluster.Simulation.Fingerprint;
     }
 
-    private static void RunFullRings(int seed)
+    internal static string RunFullRings(int seed)
     {
         using var cluster = new CacheCluster(3, seed, hasTier: true).Form();
         var cache = CacheOf(cluster.Nodes[0]);
@@ -81,10 +82,11 @@ public sealed class DiskSwarm
         cluster.CheckErrors();
 
         int?[] HeldByOwners(int i) => [.. cluster.OwnersOf($"k{i}", cluster.Nodes[0]).Select(owner => CacheOf(owner).Held($"k{i}")?.Value)];
+        return cluster.Simulation.Fingerprint;
     }
 
     /// <summary>Two callers at a time add one to the same value, while a node joins and another one crashes.</summary>
-    private static void RunUpdates(int seed)
+    internal static string RunUpdates(int seed)
     {
         using var cluster = new CacheCluster(3, seed, hasTier: true).Form();
         var (simulation, acknowledged) = (cluster.Simulation, new HashSet<(string Key, int Count)>());
@@ -126,5 +128,7 @@ public sealed class DiskSwarm
                 // The crash leaves the outcome unknown.
             }
         }
+
+        return cluster.Simulation.Fingerprint;
     }
 }

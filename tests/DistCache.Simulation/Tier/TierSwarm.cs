@@ -9,30 +9,28 @@ namespace DistCache.Simulation.Tier;
 public sealed class TierSwarm
 {
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Faults_WithValuesOnDisk_BreakNoPromise(int batch) => Seeds.Run(batch, Run, unlessSet: 6);
+    public void Faults_WithValuesOnDisk_BreakNoPromise(SeedBatch batch) => Seeds.Run(batch, "tier");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Churn_WithValuesOnDisk_FailsNoCall(int batch) =>
-        Seeds.Run(batch, static seed => ChurnSwarm.Run(seed, hasTier: true), unlessSet: 6);
+    public void Churn_WithValuesOnDisk_FailsNoCall(SeedBatch batch) => Seeds.Run(batch, "tier-churn");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void NearCopies_OfValuesOnDisk_AreNeverStale(int batch) =>
-        Seeds.Run(batch, static seed => NearSwarm.Run(seed, clients: 0, hasTier: true), unlessSet: 4);
+    public void NearCopies_OfValuesOnDisk_AreNeverStale(SeedBatch batch) => Seeds.Run(batch, "tier-near");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Restarts_WithValuesOnDisk_LoseNothing(int batch) =>
-        Seeds.Run(batch, static seed => RestartSwarm.Run(seed, hasTier: true), unlessSet: 6);
+    public void Restarts_WithValuesOnDisk_LoseNothing(SeedBatch batch) => Seeds.Run(batch, "tier-restart");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Application_WithObjectsOnDisk_KeepsThePromises(int batch) =>
-        Seeds.Run(batch, static seed => ApplicationSwarm.Run(seed, clients: 0, hasTier: true), unlessSet: 3);
+    public void Application_WithObjectsOnDisk_KeepsThePromises(SeedBatch batch) => Seeds.Run(batch, "tier-application");
 
     /// <summary>In these runs, small writes pile up at a paused owner. They reach it by another route than large writes.</summary>
     [Test]
+    [Category("Extended")]
     public void Pause_AfterWhichWritesArriveAtOnce_LosesNothing([Values(286, 330)] int seed) =>
         Assert.That(() => Run(seed), Throws.Nothing);
 
     [Test]
+    [Category("Extended")]
     public void Seed_WithATier_IsTheSameRunAgain()
     {
         var first = Run(3);

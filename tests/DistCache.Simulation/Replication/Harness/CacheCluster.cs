@@ -1,5 +1,6 @@
 using System.Text;
 using DistCache.Entries;
+using DistCache.Hosting;
 using DistCache.Protocol;
 using DistCache.Routing;
 using DistCache.Simulation.Membership;
@@ -22,7 +23,7 @@ internal sealed class CacheCluster : IDisposable
     private static readonly string? NearCopies = Environment.GetEnvironmentVariable("DISTCACHE_NEAR");
 
     private readonly int _keys;
-    private readonly List<CacheProcess> _withTier = [];
+    private readonly List<CacheProcess> _processes = [];
 
     public CacheCluster(
         int nodes,
@@ -52,28 +53,30 @@ internal sealed class CacheCluster : IDisposable
             {
                 var replication = node.IsClient ? ClientOptions : Options;
                 var keepsNearCopies = hasNearCopies || (NearCopies is null ? seed % 2 == 0 : NearCopies == "1");
-                var forEntries = hasTier ? CacheProcess.TierMemoryBytes : NextSizeLimit ?? sizeLimit;
+                var forEntries =
+                    hasTier ? CacheProcess.TierMemoryBytes
+                    : IsAged ? AgedCluster.SizeLimit
+                    : NextSizeLimit ?? sizeLimit;
                 var forNearCopies = keepsNearCopies && replication.ReadFrom != ReadFrom.Majority ? CacheProcess.SizeLimit : 0;
                 var tierDisk = hasTier && !node.IsClient ? new SimulatedTierDisk(node.Simulation, node.Life) : null;
                 var settings = new DistCacheOptions
                 {
                     Cluster = { Name = "simulation", Role = node.IsClient ? ClusterRole.Client : ClusterRole.Server },
                     Replication = replication,
-                    Persistence = { OnMissingMembers = OnMissingMembers },
+                    Persistence = { OnMissingMembers = OnMissingMembers, Folder = node.Number < disks ? "/saved" : null },
                     Memory = { SizeLimit = (forEntries + forNearCopies) * 8 / (hasObjects ? 7 : 8), Eviction = eviction },
                     Near = { Enabled = keepsNearCopies, SizeLimit = forNearCopies },
                     HasHybridCache = hasObjects,
-                    DiskTier = { SizeLimit = tierDisk is null ? null : SimulatedTierDisk.SizeLimit },
+                    DiskTier =
+                    {
+                        SizeLimit = tierDisk is null ? null : SimulatedTierDisk.SizeLimit,
+                        Folder = tierDisk is null ? null : "/tier",
+                    },
                 };
+                node.Rules = NodeMembership.SettingsOf(settings, node.Address).Rules;
                 var disk = node.Number < disks ? node.Disk.Mount(node.Life) : null;
                 var cache = new CacheProcess(seams, membership, settings, disk, tierDisk);
-                if (cache.TierDisk is not null)
-                {
-                    node.Features |= PeerFeatures.DiskTier;
-                    _withTier.Add(cache);
-                }
-
-                node.Features = Options.MajorityLocks == true ? node.Features | PeerFeatures.Votes : node.Features & ~PeerFeatures.Votes;
+                _processes.Add(cache);
                 composed?.Invoke(node, cache);
                 return cache;
             }
@@ -81,8 +84,6 @@ internal sealed class CacheCluster : IDisposable
         foreach (var node in Nodes)
         {
             node.IsClient = node.Number >= nodes;
-            node.Rules = new ServerRules(Options.MinimumMembers, Options.TombstoneLifetime, RejectsWhenFull: false);
-            node.Features |= Quorum.FeaturesOf(Options.WriteAck) | (node.Number < disks ? PeerFeatures.Persistence : PeerFeatures.None);
         }
     }
 
@@ -113,20 +114,17 @@ internal sealed class CacheCluster : IDisposable
     /// <summary>The memory of the nodes that start from now on, if it is not that of the first start.</summary>
     public long? NextSizeLimit { get; set; }
 
-    public History History { get; } = new();
+    public History History => field ??= new(() => Nodes.Any(static node => node.HasHadWrongClock));
 
     public ReplicaReadCheck ReplicaReads => field ??= new(this);
 
-    /// <summary>Whether the reads of the load are checked. Turn it off during faults that suspend the guarantee for reads.</summary>
-    public bool JudgesReads { get; set; } = true;
+    public LoadJudge Judge => field ??= new(this);
 
-    /// <summary>The reads, by node and key, that are judged even without <see cref="JudgesReads"/>.</summary>
-    public Func<SimulatedNode, string, bool> JudgesRead { get; set; } = static (_, _) => false;
+    /// <summary>Members change while links are slow, or several at once. A read of a key that does not exist may then fail.</summary>
+    public bool HasSlowChanges { get; set; }
 
-    /// <summary>
-    /// Whether reads are checked while slot maps differ. Reads have no guarantee then, but on good links that time is too short to matter.
-    /// </summary>
-    public bool JudgesWhileSlotMapsDiffer { get; set; } = true;
+    /// <summary>Whether the run begins as an <see cref="AgedCluster"/>, whose nodes evict.</summary>
+    public bool IsAged => Simulation.Conditions.IsAged;
 
     /// <summary>How many near copies the final check has compared with their primary's entry.</summary>
     public int NearCopiesChecked { get; private set; }
@@ -173,16 +171,12 @@ internal sealed class CacheCluster : IDisposable
             .. routing
                 .SlotMap.Owners(Slot.Of(Encoding.UTF8.GetBytes(key)))
                 .ToArray()
-                .Select(owner => Nodes.First(node => node.Name == routing[owner].Name.ToString())),
+                .Select(owner => Nodes.FirstOrDefault(node => node.Name == routing[owner].Name.ToString()))
+                .OfType<SimulatedNode>(),
         ];
 
     /// <summary>Adds a server that is set up as the first one, and does not start it.</summary>
-    public SimulatedNode AddServer()
-    {
-        var node = Members.Add();
-        (node.Rules, node.Features) = (Nodes[0].Rules, Nodes[0].Features);
-        return node;
-    }
+    public SimulatedNode AddServer() => Members.Add();
 
     public CacheCluster Form()
     {
@@ -250,18 +244,12 @@ internal sealed class CacheCluster : IDisposable
         return answer.Result;
     }
 
-    /// <summary>
-    /// Nodes remove a dead owner from their slot maps up to a tenth of a second apart. Meanwhile its successor may lead the key in one slot
-    /// map, while the reader still takes itself for the only owner.
-    /// </summary>
-    private bool AreReadsPromised(SimulatedNode reader) =>
-        HasOneSlotMap || (JudgesWhileSlotMapsDiffer && !CacheOf(reader).Engine.Context.Routing.Current.HasDeadOwners);
+    /// <summary>Whether a link is so fast that no writer skips a replica because of a late reply.</summary>
+    public bool IsQuick(Link link) => 2 * link.MaximumDelay < Options.Timeout / 4 && link.Lateness == 0;
 
-    private bool HasOneSlotMap =>
-        Simulation.RunningNodes.Select(node => CacheOf(node).Engine.Context.Routing.Current.SlotMap.Hash).Distinct().Count() == 1;
-
-    /// <summary>Whether the network is so fast that no writer skips a replica because of a late reply.</summary>
-    private bool IsQuick => 2 * Members.Network.Default.MaximumDelay < Options.Timeout / 4 && Members.Network.Default.Lateness == 0;
+    /// <summary>Whether a present or an earlier process on one of these nodes has evicted entries.</summary>
+    public bool HasEvicted(IEnumerable<SimulatedNode> nodes) =>
+        _processes.Exists(cache => nodes.Contains(cache.Time.Life.Node) && cache.Store.Statistics.EvictedForSize > 0);
 
     /// <summary>
     /// Starts a caller on each given node, by default on all nodes. Each caller reads, sets and removes random keys until
@@ -331,14 +319,20 @@ internal sealed class CacheCluster : IDisposable
     }
 
     /// <summary>Enters a write into the history. <see cref="End"/> follows when its caller has the result.</summary>
-    public Write Begin(SimulatedNode node, string key, bool isRemove = false, TimeSpan? lifetime = null, bool isSliding = false) =>
-        History.Begin(key, isRemove, Simulation.Elapsed, lifetime, isSliding, CacheOf(node));
+    public Write Begin(SimulatedNode node, string key, bool isRemove = false, TimeSpan? lifetime = null, bool isSliding = false)
+    {
+        Judge.WatchFaults();
+        var write = History.Begin(key, isRemove, Simulation.Elapsed, lifetime, isSliding, CacheOf(node));
+        write.Owners.UnionWith(OwnersOf(key, node));
+        return write;
+    }
 
     public void End(SimulatedNode node, Write write, bool isAcknowledged)
     {
         if (isAcknowledged)
         {
-            write.Acknowledge(Simulation.Elapsed, HighestHeld(node, write.Key), IsSettled() && IsQuick);
+            write.Acknowledge(Simulation.Elapsed, HighestHeld(node, write.Key), IsSettled() && IsQuick(Members.Network.Default));
+            write.Owners.UnionWith(OwnersOf(write.Key, node));
             ReplicaReads.Acknowledged(node, write);
             return;
         }
@@ -356,6 +350,7 @@ internal sealed class CacheCluster : IDisposable
     public void CheckEverything()
     {
         Settle();
+        Judge.ExpectsFaults = false;
         Simulation.Run(TwoRounds);
         CheckReads();
         foreach (var key in History.Keys.Where(key => !History.HasSliding(key)))
@@ -379,13 +374,9 @@ internal sealed class CacheCluster : IDisposable
             .ToArray();
         foreach (var (key, node) in keys.SelectMany(_ => Simulation.RunningNodes, (key, node) => (key, node)))
         {
-            var start = Simulation.Elapsed;
-            var read = CacheOf(node).ReadAsync(key);
+            var read = Judge.ReadAsync(node, key, isFinal: true);
             Simulation.RunUntil(() => read.IsCompleted, Options.Timeout * 3, "a read ends");
-            var (answered, value) = read.Result;
-            var wrong = answered ? History.Judge(key, value, start, Simulation.Elapsed) : $"{key} was not answered";
-            History.Use(key, Simulation.Elapsed);
-            Assert.That(wrong, Is.Null, () => $"On {node.Name}. {Simulation.Describe()}");
+            Assert.That(read.Result, Is.Null, () => $"{read.Result} {Simulation.Describe()}");
         }
     }
 
@@ -401,8 +392,10 @@ internal sealed class CacheCluster : IDisposable
 
     /// <summary>If the nodes have disk tiers, callers have read values from them.</summary>
     public void CheckDiskHits() =>
-        Assert.That(_withTier.Count == 0 || _withTier.Exists(static cache => cache.Store.Tier?.Loader.Hits > 0), () =>
-            $"No value was read from disk. {Simulation.Describe()}"
+        Assert.That(
+            _processes.TrueForAll(static cache => cache.TierDisk is null)
+                || _processes.Exists(static cache => cache.Store.Tier?.Loader.Hits > 0),
+            () => $"No value was read from disk. {Simulation.Describe()}"
         );
 
     public void CheckBudgets()
@@ -422,9 +415,10 @@ internal sealed class CacheCluster : IDisposable
 
     public void Dispose()
     {
-        foreach (var node in Nodes)
+        foreach (var cache in _processes)
         {
-            CacheOf(node).Engine.Dispose();
+            Simulation.Tally.Reach(cache.ReachedGoals);
+            cache.Engine.Dispose();
         }
 
         Members.Dispose();
@@ -465,39 +459,15 @@ internal sealed class CacheCluster : IDisposable
 
     private async Task ReadAndJudgeAsync(SimulatedNode node, string key)
     {
-        var (start, hadStopped, isPromised) = (Simulation.Elapsed, CacheOf(node).HasStopped, AreReadsPromised(node));
-        var cache = CacheOf(node);
-        var waitsForOwnWrite = cache.Engine.Data.Writes.InFlight.EndOf(Encoding.UTF8.GetBytes(key)) is not null;
-        var mayLackProof = MayMissLackProof(node, key);
-        var (answered, value) = await cache.ReadAsync(key, version => ReplicaReads.Answered(node, key, version));
-
-        // Such a read begins only when that write has ended, so a stop in between refuses it.
-        hadStopped |= waitsForOwnWrite && cache.HasStopped;
-        Reads++;
-        var wrong =
-            MayLoseValues && value is null ? null
-            : answered ? History.Judge(key, value, start - Staleness, Simulation.Elapsed)
-            : hadStopped || Staleness > TimeSpan.Zero ? null
-            : mayLackProof && History.Judge(key, null, start, Simulation.Elapsed) is null ? null
-            : $"{key} was not answered";
-        History.Use(key, Simulation.Elapsed);
-        if ((JudgesReads || JudgesRead(node, key)) && isPromised && (AreReadsPromised(node)) && wrong is not null)
+        if (await Judge.ReadAsync(node, key) is { } wrong)
         {
-            Simulation.Trace.Errors.Add($"On {node.Name} at {start}: {wrong}");
-        }
-    }
+            Simulation.Trace.Errors.Add(wrong);
 
-    /// <summary>
-    /// No owner that can answer has the key's complete slot, and a member that has ended or is paused is not declared dead yet. A read
-    /// that finds nothing must then fail, because that member may have the entry.
-    /// </summary>
-    private bool MayMissLackProof(SimulatedNode reader, string key)
-    {
-        var slot = Slot.Of(Encoding.UTF8.GetBytes(key));
-        return Nodes.Any(node => (!node.IsRunning || node.IsPaused) && Cluster.Find(reader, node) is { IsLive: true })
-            && !Simulation.RunningNodes.Any(node =>
-                !node.IsPaused && CacheOf(node).Engine.Context.Routing.Current.RoleOf(slot) is SlotRole.Primary or SlotRole.Replica
-            );
+            // Fail while the trace still has the events that led here.
+            Simulation.Schedule(TimeSpan.Zero, null, CheckErrors);
+        }
+
+        Reads++;
     }
 
     private void CheckNearCopies(string key)
@@ -542,6 +512,12 @@ internal sealed class CacheCluster : IDisposable
             {
                 Assert.That(cache.Held(key), Is.Null, () => $"{node.Name} holds {key}, which it does not own. {Simulation.Describe()}");
             }
+        }
+
+        // Owners evict independently.
+        if (IsAged && copies.Exists(static copy => copy is not null))
+        {
+            copies.RemoveAll(static copy => copy is null);
         }
 
         Assert.That(copies.Distinct().Count(), Is.EqualTo(1), () =>

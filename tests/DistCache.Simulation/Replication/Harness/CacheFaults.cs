@@ -4,7 +4,7 @@ namespace DistCache.Simulation.Replication;
 
 /// <summary>
 /// Injects and ends faults at random. The simulation's seed decides the sequence. If a fault loses more copies than the guarantee covers,
-/// the <see cref="History"/> is told to allow the loss.
+/// the <see cref="LoadJudge"/> is told which server has ended.
 /// </summary>
 internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool withLateRequests = false)
 {
@@ -31,18 +31,20 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
         }
 
         var node = cluster.Nodes[_random.Next(cluster.Nodes.Count)];
+        var isCovered = node.IsClient || IsLossCovered;
         switch (_random.Next(withLateRequests ? 14 : 12))
         {
-            case 0 or 1 when node.IsRunning && (node.IsClient || IsAllowedToLose()):
+            case 0 or 1 when node.IsRunning && (isCovered || TryExceedPromise(node)):
                 node.Crash(isMachineOff: _random.Next(2) == 0);
                 Unsettle(node);
                 break;
-            case 2 when node.IsRunning && !node.IsPaused && (node.IsClient || IsAllowedToLose()):
+            case 2 when node.IsRunning && !node.IsPaused && (isCovered || TryExceedPromise(node)):
                 // If this stop may lose entries, it may also lose the writes that the node accepts while it leaves.
-                node.Leave(ended: IsForgivenNow ? Forgive : null);
+                var leaver = CacheCluster.CacheOf(node);
+                node.Leave(ended: isCovered ? null : () => cluster.Judge.NoteLoss(leaver));
                 Unsettle(node);
                 break;
-            case 3 when node.IsRunning && !node.IsPaused && (node.IsClient || IsAllowedToLose()):
+            case 3 when node.IsRunning && !node.IsPaused && (isCovered || TryExceedPromise(node)):
                 node.Crash();
                 node.Start();
                 NoteStartBehindACut(node);
@@ -112,18 +114,17 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
         Resume(node);
     }
 
-    /// <summary>Brief pauses in a cluster without other faults, while all reads are judged, also those of the paused node.</summary>
+    /// <summary>Brief pauses in a cluster without other faults, which excuse no read, not even one of the paused node.</summary>
     public void PauseInPeace()
     {
-        // The manual allows these settings an older value while the primary is slow.
-        cluster.JudgesReads = cluster.Options is not { ReadFrom: ReadFrom.Majority, WriteAck: WriteAck.Primary, ReplicaCount: > 1 };
+        cluster.Judge.ExpectsFaults = cluster.Judge.HasWeakSettings;
         for (var pause = 0; pause < 2; pause++)
         {
             PauseBriefly();
             cluster.Simulation.Run(Recovery);
         }
 
-        cluster.JudgesReads = true;
+        cluster.Judge.ExpectsFaults = false;
         cluster.CheckErrors();
     }
 
@@ -152,31 +153,22 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
         && cluster.Simulation.Elapsed - _calmSince >= Recovery
         && cluster.IsSettled();
 
-    /// <summary>
-    /// Decides whether a server may end now. It always may if the cluster is calm and each write has a second copy. Otherwise it may in one
-    /// case of four, and the history then allows earlier writes to be lost.
-    /// </summary>
-    private bool IsAllowedToLose()
-    {
-        var copies = Math.Min(cluster.Servers.Count, Quorum.CopiesNeeded(cluster.Options.WriteAck, cluster.Options.ReplicaCount));
-        if (IsCalm && copies > 1)
-        {
-            return true;
-        }
+    /// <summary>Whether any server may end now without a loss: the cluster is calm, and each write has a second copy.</summary>
+    private bool IsLossCovered =>
+        IsCalm && Math.Min(cluster.Servers.Count, Quorum.CopiesNeeded(cluster.Options.WriteAck, cluster.Options.ReplicaCount)) > 1;
 
+    /// <summary>In one case of four, lets a server end although it may have the last copies of some writes.</summary>
+    private bool TryExceedPromise(SimulatedNode server)
+    {
         if (_random.Next(4) > 0)
         {
             return false;
         }
 
         Note("more is lost than the promise covers");
-        Forgive();
+        cluster.Judge.NoteLoss(CacheCluster.CacheOf(server));
         return true;
     }
-
-    private bool IsForgivenNow => cluster.History.ForgivenUntil == cluster.Simulation.Elapsed;
-
-    private void Forgive() => cluster.History.Forgive(cluster.Simulation.Elapsed);
 
     private void Unsettle(SimulatedNode node)
     {

@@ -60,6 +60,7 @@ internal sealed class CacheProcess : IProcess
     )
     {
         TierDisk = tierDisk;
+        Features = NodeMembership.FeaturesOf(options);
         _time = seams.Time;
         _trace = line => seams.Logger.Log(LogLevel.Information, default, line, null, (text, _) => text);
         Clock = new HybridClock(seams.Time);
@@ -86,6 +87,10 @@ internal sealed class CacheProcess : IProcess
 
     public SimulatedTierDisk? TierDisk { get; }
 
+    public PeerFeatures Features { get; }
+
+    public SimulatedTime Time => (SimulatedTime)_time;
+
     public HybridClock Clock { get; }
 
     public MembershipProcess Membership { get; }
@@ -101,6 +106,13 @@ internal sealed class CacheProcess : IProcess
 
     /// <summary>How often a caller could use what it had made of an entry earlier.</summary>
     public int KeptHits { get; private set; }
+
+    /// <summary>The goals that show in the counters of this process.</summary>
+    public Goal ReachedGoals =>
+        (NearHits > 0 ? Goal.NearCopyRead : Goal.None)
+        | (Store.Statistics.EvictedForSize > 0 ? Goal.Eviction : Goal.None)
+        | (Store.Statistics.TombstonesDropped > 0 ? Goal.DroppedTombstone : Goal.None)
+        | (Store.Tier?.Loader.Hits > 0 ? Goal.DiskRead : Goal.None);
 
     public CacheEngine Engine { get; }
 
@@ -180,7 +192,7 @@ internal sealed class CacheProcess : IProcess
                 ? new PeerFault(FaultKind.Unsupported, "An unknown kind of request.")
                 : await Engine.Router.HandleAsync(from, stamped.Request, cancellationToken);
         TraceKey(from, stamped.Request, reply);
-        return new StampedReply(reply, Clock.Current);
+        return Wire.Carry(reply, stamped.Request, Clock);
     }
 
     /// <summary>DISTCACHE_KEY names a key whose way is to be seen in the trace.</summary>

@@ -12,7 +12,7 @@ public sealed class BlueGreenSwarm
     private static readonly Link SlowLink = Link.Good with { MaximumDelay = TimeSpan.FromMilliseconds(30), Duplication = 0.1 };
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Stop_OfAllOldNodes_LosesNothing(int batch) => Seeds.Run(batch, Run, unlessSet: 16);
+    public void Stop_OfAllOldNodes_LosesNothing(SeedBatch batch) => Seeds.Run(batch, "blue-green");
 
     /// <summary>With this seed the last old node gets slots of the leaving ones while it is still full of entries for the new nodes.</summary>
     [Test]
@@ -28,7 +28,7 @@ public sealed class BlueGreenSwarm
         var (cluster, simulation) = (deployment.Cluster, deployment.Cluster.Simulation);
         deployment.Fill(share: isFull ? 0.75 : 0.02);
         cluster.Members.Network.Default = isFull ? SlowLink : Link.Good;
-        cluster.JudgesWhileSlotMapsDiffer = false;
+        cluster.HasSlowChanges = true;
 
         deployment.StartNewNodes(isFull ? shape.Next(3, 5) : shape.Next(1, 5));
         cluster.StartLoad(operationsPerSecond: 20);

@@ -1,7 +1,7 @@
 namespace DistCache.Simulation.Replication;
 
 /// <summary>
-/// Runs whole caches under random load. Phases of random faults alternate with calm phases, in which the reads are checked.
+/// Runs whole caches under random load. Phases of random faults alternate with calm phases, and every read is judged.
 /// <see cref="Seeds"/> says which seeds run.
 /// </summary>
 public sealed class CacheSwarm
@@ -21,16 +21,16 @@ public sealed class CacheSwarm
     /// <summary>This budget is large enough that a run with large values evicts nothing.</summary>
     private const long LargeSizeLimit = 64 << 20;
 
-    /// <summary>The wait before the checks resume, in which briefly unreachable owners receive the writes that they missed.</summary>
+    /// <summary>The wait before faults excuse nothing, in which briefly unreachable owners receive the writes that they missed.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan Peace = TimeSpan.FromSeconds(3);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Faults_OfEveryKindAtRandom_BreakNoPromise(int batch) => Seeds.Run(batch, Run, unlessSet: 80);
+    public void Faults_OfEveryKindAtRandom_BreakNoPromise(SeedBatch batch) => Seeds.Run(batch, "cache");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Faults_WithClients_BreakNoPromise(int batch) => Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 20);
+    public void Faults_WithClients_BreakNoPromise(SeedBatch batch) => Seeds.Run(batch, "cache-clients");
 
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed) => Run(seed, clients: 0);
@@ -52,7 +52,7 @@ public sealed class CacheSwarm
 
         // Every eighth seed uses large values. They travel on the bulk channel, the acting primary coordinates each write, and each value
         // fills a batch of a transfer.
-        var isLarge = seed % 8 == 0;
+        var isLarge = seed % 8 == 0 && SwarmRun.Current?.Conditions.IsAged != true;
         using var cluster = new CacheCluster(
             shape.Next(5) == 0 ? shape.Next(1, 3) : shape.Next(3, 6),
             seed,
@@ -83,6 +83,7 @@ public sealed class CacheSwarm
             cluster.Form();
         }
 
+        AgedCluster.AgeIfAsked(cluster);
         cluster.StartLoad(operationsPerSecond: 15);
         var faults = new CacheFaults(cluster, withCuts, withLateRequests: true);
         for (var round = 0; round < war.Count; round++)
@@ -100,7 +101,7 @@ public sealed class CacheSwarm
 
     private static void Disturb(CacheCluster cluster, CacheFaults faults, TimeSpan length, TimeSpan longestGap)
     {
-        cluster.JudgesReads = false;
+        cluster.Judge.ExpectsFaults = true;
         var end = cluster.Simulation.Elapsed + length;
         while (cluster.Simulation.Elapsed < end)
         {
@@ -118,7 +119,7 @@ public sealed class CacheSwarm
         cluster.Settle();
         cluster.History.Reconcile(cluster.Simulation.Elapsed);
         cluster.Simulation.Run(Recovery);
-        cluster.JudgesReads = true;
+        cluster.Judge.ExpectsFaults = false;
         cluster.Simulation.Run(Peace);
         cluster.CheckErrors();
     }

@@ -25,11 +25,11 @@ public sealed class ChurnSwarm
     private static readonly TimeSpan SafeWithin = TimeSpan.FromMinutes(1);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Changes_OneAtATime_NoWriteFailsAndEveryReadIsAsPromised(int batch) => Seeds.Run(batch, Run, unlessSet: 40);
+    public void Changes_OneAtATime_NoWriteFailsAndEveryReadIsAsPromised(SeedBatch batch) => Seeds.Run(batch, "churn");
 
-    private static void Run(int seed) => Run(seed, hasTier: false);
+    internal static string Run(int seed) => Run(seed, hasTier: false);
 
-    internal static void Run(int seed, bool hasTier)
+    internal static string Run(int seed, bool hasTier)
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions
@@ -43,7 +43,7 @@ public sealed class ChurnSwarm
 
         // Runs with slow links use no large values. A large write tries only three versions against competing writes, and may then fail if
         // an owner is silent. Slow links make that likely.
-        var isLarge = !isSlow && seed % 4 == 0;
+        var isLarge = !isSlow && seed % 4 == 0 && SwarmRun.Current?.Conditions.IsAged != true;
         using var cluster = new CacheCluster(nodes, seed, Keys, options, hasTier: hasTier)
         {
             ValueBytes = isLarge ? CacheProcess.MaximumValueBytes : sizeof(int),
@@ -52,7 +52,7 @@ public sealed class ChurnSwarm
         if (isSlow)
         {
             cluster.Members.Network.Default = SlowLink;
-            cluster.JudgesWhileSlotMapsDiffer = false;
+            cluster.HasSlowChanges = true;
         }
 
         cluster.Members.Seeds.Clear();
@@ -64,6 +64,7 @@ public sealed class ChurnSwarm
 
         simulation.Run(LongestGap);
         cluster.Settle();
+        AgedCluster.AgeIfAsked(cluster);
         cluster.StartLoad(operationsPerSecond: 60);
         for (var i = 0; i < Changes; i++)
         {
@@ -81,6 +82,7 @@ public sealed class ChurnSwarm
         Assert.That(cluster.UnacknowledgedWrites, Is.Zero, () => $"Writes failed. {simulation.Describe()}");
         cluster.CheckEverything();
         cluster.CheckDiskHits();
+        return cluster.Simulation.Fingerprint;
     }
 
     private static void ChangeOne(CacheCluster cluster)

@@ -8,7 +8,6 @@ namespace DistCache.Simulation.Replication;
 /// </summary>
 public sealed class FullCacheSwarm
 {
-    private const int SeedsUnlessSet = 8;
     private const int ColdBytes = 20_000;
 
     /// <summary>Before the other hot entries, a few are read so often that they would fill any sample of the first reads.</summary>
@@ -42,7 +41,7 @@ public sealed class FullCacheSwarm
     }
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void HotEntries_InAFullCache_SurviveTheEndOfOneOwner(int batch) => Seeds.Run(batch, RunSeed, SeedsUnlessSet);
+    public void HotEntries_InAFullCache_SurviveTheEndOfOneOwner(SeedBatch batch) => Seeds.Run(batch, "full-cache");
 
     [Test]
     public void HotEntries_HoweverTheyAreUsed_SurviveACrash([Values] Use use) =>
@@ -58,14 +57,14 @@ public sealed class FullCacheSwarm
     public void HotEntries_WhileMemoryIsReplacedAtOnce_SurviveACrash() =>
         Run(seed: 1, new Shape(Nodes: 3, HotKeys: 200, Use.Read, Pause: TimeSpan.Zero, Stops: false));
 
-    private static void RunSeed(int seed)
+    internal static string RunSeed(int seed)
     {
         var random = new Random(seed);
         var pause = TimeSpan.FromMilliseconds(random.Next(4) * 200);
-        Run(seed, new Shape(random.Next(3, 6), HotKeys: random.Next(50, 1_500), (Use)(seed % 3), pause, Stops: random.Next(2) == 0));
+        return Run(seed, new Shape(random.Next(3, 6), HotKeys: random.Next(50, 1_500), (Use)(seed % 3), pause, Stops: random.Next(2) == 0));
     }
 
-    private static void Run(int seed, Shape shape)
+    private static string Run(int seed, Shape shape)
     {
         using var cluster = new CacheCluster(shape.Nodes, seed, hasNearCopies: shape.Use == Use.ReadCopies).Form();
         var load = new Load(cluster, shape);
@@ -95,6 +94,7 @@ public sealed class FullCacheSwarm
         cluster.Settle();
         Assert.That(load.CountMissing(), Is.Zero, () => $"Hot entries are gone. {shape} {cluster.Simulation.Describe()}");
         cluster.CheckErrors();
+        return cluster.Simulation.Fingerprint;
     }
 
     private static bool Holds(SimulatedNode node, string key) => CacheCluster.CacheOf(node).Held(key) is { Value: not null };

@@ -8,12 +8,11 @@ namespace DistCache.Simulation.Replication;
 /// </summary>
 public sealed class NearSwarm
 {
-    private const int SeedsUnlessSet = 8;
     private const int Keys = 4;
 
     private static readonly TimeSpan War = TimeSpan.FromSeconds(15);
 
-    /// <summary>The wait before the checks resume, in which briefly unreachable owners receive the writes that they missed.</summary>
+    /// <summary>The wait before faults excuse nothing, in which briefly unreachable owners receive the writes that they missed.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan Peace = TimeSpan.FromSeconds(3);
@@ -22,10 +21,10 @@ public sealed class NearSwarm
     private static readonly TimeSpan LongestDistrust = TimeSpan.FromSeconds(20);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Copies_ThroughFaultsOfEveryKind_AreNeverStale(int batch) => Seeds.Run(batch, Run, SeedsUnlessSet);
+    public void Copies_ThroughFaultsOfEveryKind_AreNeverStale(SeedBatch batch) => Seeds.Run(batch, "near");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Copies_WithClients_AreNeverStale(int batch) => Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 6);
+    public void Copies_WithClients_AreNeverStale(SeedBatch batch) => Seeds.Run(batch, "near-clients");
 
     public static string Run(int seed) => Run(seed, clients: 0);
 
@@ -47,15 +46,17 @@ public sealed class NearSwarm
             OperationsPerFourWrites = 40,
         };
         cluster.Form();
+        AgedCluster.AgeIfAsked(cluster);
         cluster.StartLoad(operationsPerSecond: 60);
         var faults = new CacheFaults(cluster, withCuts: shape.Next(3) > 0);
         for (var round = 0; round < 2; round++)
         {
-            // During the faults, a read is checked only if no fault has affected the reader or an owner of the key.
+            // During the faults, a read has no excuse if no fault has affected the reader or an owner of the key.
             var calm = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Context.Routing.Current;
             faults.Touched.Clear();
-            cluster.JudgesReads = false;
-            cluster.JudgesRead = (reader, key) => !faults.Touched.Contains(reader) && !faults.Touched.Overlaps(cluster.OwnersOf(key, calm));
+            cluster.Judge.ExpectsFaults = true;
+            cluster.Judge.IsSpared = (reader, key) =>
+                !faults.Touched.Contains(reader) && !faults.Touched.Overlaps(cluster.OwnersOf(key, calm));
             for (var end = cluster.Simulation.Elapsed + War; cluster.Simulation.Elapsed < end; )
             {
                 faults.InjectOne();
@@ -71,7 +72,7 @@ public sealed class NearSwarm
             cluster.Settle();
             cluster.History.Reconcile(cluster.Simulation.Elapsed);
             cluster.Simulation.Run(Recovery);
-            cluster.JudgesReads = true;
+            cluster.Judge.ExpectsFaults = false;
             var (before, replicaReads) = (HitsOf(cluster), cluster.ReplicaReads.Reads);
             cluster.Simulation.Run(Peace);
             cluster.CheckErrors();

@@ -7,7 +7,7 @@ namespace DistCache.Simulation.Replication;
 public sealed class OverflowSwarm
 {
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void AbsentOwners_OfAnOverflowingCache_BringNoOldValueBack(int batch) => Seeds.Run(batch, Run, unlessSet: 12);
+    public void AbsentOwners_OfAnOverflowingCache_BringNoOldValueBack(SeedBatch batch) => Seeds.Run(batch, "overflow");
 
     internal static string Run(int seed)
     {

@@ -36,6 +36,7 @@ internal sealed class ReplicaReadCheck(CacheCluster cluster)
     public void Answered(SimulatedNode replica, string key, EntryVersion version)
     {
         Reads++;
+        cluster.Simulation.Tally.Reach(Goal.ReplicaRead);
         if (PrimaryOf(key, replica) is { } primary && version < _acknowledged.GetValueOrDefault((key, primary)))
         {
             cluster.Simulation.Trace.Errors.Add(

@@ -42,6 +42,12 @@ internal sealed record Write(string Key, int? Value, TimeSpan Start, TimeSpan? L
     /// <summary>When the caller cancelled the write; <see cref="TimeSpan.MaxValue"/> if it did not.</summary>
     public TimeSpan CancelledAt { get; private set; } = TimeSpan.MaxValue;
 
+    /// <summary>A server with an entry of the key has ended since, in a way that the guarantees do not cover.</summary>
+    public bool MayBeLost { get; set; }
+
+    /// <summary>The key's owners in the writer's slot map, at the start and at the acknowledgement.</summary>
+    public HashSet<SimulatedNode> Owners { get; } = [];
+
     public void Fail(TimeSpan now, ulong wrongClock) => (FailedAt, WrongClock) = (now, wrongClock);
 
     public void Cancel(TimeSpan now) => CancelledAt = now;
@@ -49,11 +55,14 @@ internal sealed record Write(string Key, int? Value, TimeSpan Start, TimeSpan? L
     public void Acknowledge(TimeSpan now, EntryVersion? held, bool isSettled) => (End, Version, WasSettled) = (now, held, isSettled);
 }
 
+/// <summary>The judgement of a read: what is wrong with it, or the excuse that it needs. A right read has neither.</summary>
+internal readonly record struct Verdict(string? Wrong = null, Excuse? Excuse = null);
+
 /// <summary>
 /// Records all writes, and decides which values a read may return. A write ends with its acknowledgement. An unacknowledged write may take
 /// effect at any time, but must not replace a write that began after its failure.
 /// </summary>
-internal sealed class History
+internal sealed class History(Func<bool> hasWrongClocks)
 {
     private readonly Dictionary<string, List<Write>> _writes = [];
     private readonly Dictionary<string, TimeSpan> _used = [];
@@ -87,10 +96,18 @@ internal sealed class History
     /// <summary>Whether the key had a sliding expiration. Such an entry may expire earlier on an owner that missed usage reports.</summary>
     public bool HasSliding(string key) => _writes[key].Exists(write => write.IsSliding);
 
-    /// <summary>Allows all earlier writes to be lost, because more copies were lost at once than the guarantee covers.</summary>
-    public void Forgive(TimeSpan now) => ForgivenUntil = now;
+    /// <summary>The writes of a key, in the order of their starts.</summary>
+    public List<Write> WritesOf(string key) => _writes.GetValueOrDefault(key) ?? [];
 
-    public TimeSpan ForgivenUntil { get; private set; }
+    /// <summary>Whether the copy that a node holds is this write or may be a later one.</summary>
+    public bool Covers((EntryVersion Version, int? Value) copy, Write write) =>
+        copy.Value is null
+            ? copy.Version >= write.Version && copy.Version.Clock > write.Caller?.Clock
+            : copy.Value == write.Value
+                || (
+                    copy.Version >= write.Version
+                    && WritesOf(write.Key).Exists(source => source.Value == copy.Value && MayHide(source, write))
+                );
 
     /// <summary>
     /// Begins a period in which a restarted node is cut off from nodes that do not know of it. <see cref="Reconcile"/> ends the period. One
@@ -138,50 +155,79 @@ internal sealed class History
     /// What is wrong with a read that began at <paramref name="start"/>, ended at <paramref name="end"/> and gave <paramref name="value"/>; null
     /// if nothing is.
     /// </summary>
-    public string? Judge(string key, int? value, TimeSpan start, TimeSpan end)
+    public string? Judge(string key, int? value, TimeSpan start, TimeSpan end) => Judge(key, value, start, end, static _ => null).Wrong;
+
+    /// <summary>Judges a read. Each acknowledged write that the read has missed needs an excuse of its own.</summary>
+    public Verdict Judge(string key, int? value, TimeSpan start, TimeSpan end, Func<Write, Excuse?> excuseOf)
     {
-        var writes = _writes.GetValueOrDefault(key) ?? [];
-        var before = writes.Where(write => write.End <= start && write.Start >= ForgivenUntil).ToList();
-        var sources = writes
-            .Where(write => write.Value == value || (value is null && write.Start + write.Lifetime <= end + Resolution))
-            .ToList();
+        var writes = WritesOf(key);
+        var owed = writes.FindAll(write => write.End <= start);
+        var sources = writes.FindAll(write => write.Value == value || (value is null && write.Start + write.Lifetime <= end + Resolution));
         if (value is not null && sources.Count == 0)
         {
-            return $"{key} gave {value}, which nobody wrote";
+            return new($"{key} gave {value}, which nobody wrote");
         }
 
-        if (value is not null && sources[0] is { IsAcknowledged: true } source && LastUse(source) + source.Lifetime + ExpirySlack < start)
+        if (value is not null && sources[0] is { IsAcknowledged: true } only && LastUse(only) + only.Lifetime + ExpirySlack < start)
         {
-            return $"{key} gave {value}, which was acknowledged at {source.End}, last used at {LastUse(source)} and expired {source.Lifetime} later";
+            return new($"{key} gave {value}, which was last written or used at {LastUse(only)} and expired {only.Lifetime} later");
         }
 
-        if (value is null && before.Count == 0)
+        // The latest writes decide most reads.
+        sources.Reverse();
+        owed.Reverse();
+        if (owed.Count == 0 || sources.Exists(source => owed.TrueForAll(write => MayHide(source, write))))
         {
-            return null;
+            return default;
         }
 
-        var newest = before.MaxBy(write => write.Start);
-        return
-            newest is null
-            || sources.Exists(source =>
-                before.TrueForAll(write => MayHide(source, write) || before.Exists(later => later.Start >= write.End && MayBeUndone(later)))
-            )
-            ? null
-            : $"{key} gave {value?.ToString() ?? "nothing"}, after {newest.Value?.ToString() ?? "its removal"}{(newest.Lifetime is null ? "" : $", to live for {newest.Lifetime},")} was acknowledged (it began at {newest.Start} and ended at {newest.End})";
+        // A miss may also stem from the time before the first write.
+        Write? missed = null;
+        foreach (var source in value is null ? sources.Append<Write?>(null) : sources)
+        {
+            var passed = owed.FindAll(write => source is null || !MayHide(source, write));
+            if (passed.Find(write => ExcuseOf(write) is null) is not { } unexcused)
+            {
+                return new(Excuse: ExcuseOf(passed[0]));
+            }
+
+            missed ??= unexcused;
+
+            Excuse? ExcuseOf(Write write) =>
+                excuseOf(write)
+                ?? (HasWonByItsClock(source, write) ? Excuse.WrongClocks : null)
+                ?? (
+                    owed.Exists(last => (ReferenceEquals(last, write) || last.Start >= write.End) && MayBeUndone(last))
+                        ? Excuse.StartedApart
+                        : null
+                );
+        }
+
+        return new(
+            $"{key} gave {value?.ToString() ?? "nothing"}, after {missed!.Value?.ToString() ?? "its removal"} was acknowledged "
+                + $"({missed.Caller?.Process.Identity.Name} wrote it from {missed.Start} to {missed.End} with the owners "
+                + $"{string.Join(' ', missed.Owners.Select(static owner => owner.Name))}, "
+                + $"to live for {missed.Lifetime?.ToString() ?? "ever"})"
+        );
     }
 
     private TimeSpan LastUse(Write write) =>
         write.IsSliding && _used.TryGetValue(write.Key, out var used) && used > write.End ? used : write.End;
 
     /// <summary>
-    /// Whether a read may return <paramref name="source"/> although <paramref name="write"/> was acknowledged. That is allowed in three
-    /// cases. The source had neither ended nor been given up when the write began. Or the source has the higher version, which wrong clocks
-    /// can cause during a pause or a partition. Or the write may have been forgotten: see <see cref="MayBeUndone"/>.
+    /// Whether a read may return <paramref name="source"/> although <paramref name="write"/> was acknowledged, because the source had
+    /// neither ended nor been given up when the write began.
     /// </summary>
-    private bool MayHide(Write source, Write write) =>
-        (source.End >= write.Start - (write.WasSettled ? Resolution : UnsettledResolution) && !WasGivenUpBefore(source, write))
-        || source.Version > write.Version
-        || MayBeUndone(write);
+    private static bool MayHide(Write source, Write write) => source.End >= write.Start - Resolution && !WasGivenUpBefore(source, write);
+
+    /// <summary>Whether an earlier write may have the higher version, as wrong clocks cause while the writer misses a node.</summary>
+    private bool HasWonByItsClock(Write? source, Write write) =>
+        source is not null
+        && hasWrongClocks()
+        && (
+            source.Version > write.Version
+            || (!write.WasSettled && source.End >= write.Start - UnsettledResolution && !WasGivenUpBefore(source, write))
+        );
 
     /// <summary>
     /// Whether the source's caller had given up before the write began. Within one process, a failure or a cancellation counts. Between

@@ -1,0 +1,174 @@
+using System.Text;
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Simulation.Membership;
+using static DistCache.Simulation.Replication.CacheCluster;
+
+namespace DistCache.Simulation.Replication;
+
+/// <summary>One read: who owned and who held its key, and which row of the guarantees therefore excuses which result.</summary>
+internal sealed class JudgedRead
+{
+    /// <summary>The guarantees allow older values until "about 1 s" after a fault.</summary>
+    private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
+
+    /// <summary>The guarantees give the nodes this time to learn of a death.</summary>
+    private static readonly TimeSpan NewsOfDeath = TimeSpan.FromSeconds(0.1);
+
+    /// <summary>A fault may be sampled this long after a write that it has hindered.</summary>
+    private static readonly TimeSpan SampleDelay = TimeSpan.FromMilliseconds(40);
+
+    /// <summary>A node tries a disk again this long after a failure.</summary>
+    private static readonly TimeSpan DiskRetry = TimeSpan.FromSeconds(5);
+
+    /// <summary>A node keeps a smaller tier for this long after its disk was full.</summary>
+    private static readonly TimeSpan FullDiskRetry = TimeSpan.FromSeconds(30);
+
+    private readonly CacheCluster _cluster;
+    private readonly SimulatedNode _reader;
+    private readonly CacheProcess _process;
+    private readonly string _key;
+    private readonly Slot _slot;
+    private readonly bool _waitsForOwnWrite;
+    private readonly HashSet<SimulatedNode> _owners = [];
+    private readonly (Life Life, SlotRole Role, (EntryVersion Version, int? Value)? Copy)[] _servers;
+    private readonly bool _isSourceSilent;
+    private bool _wasRefused;
+    private bool _expectsFaults;
+    private bool _doSlotMapsDiffer;
+    private bool _hasDeadOwner;
+
+    public JudgedRead(CacheCluster cluster, SimulatedNode reader, string key)
+    {
+        var bytes = Encoding.UTF8.GetBytes(key);
+        (_cluster, _reader, _process, _key, _slot) = (cluster, reader, CacheOf(reader), key, Slot.Of(bytes));
+        Start = cluster.Simulation.Elapsed;
+        _wasRefused = _process.HasStopped;
+        _waitsForOwnWrite = _process.Engine.Data.Writes.InFlight.EndOf(bytes) is not null;
+        var needsCopies = cluster.Judge.ExpectsFaults || cluster.IsAged || cluster.History.WritesOf(key) is [{ MayBeLost: true }, ..];
+        _servers =
+        [
+            .. cluster
+                .Nodes.Where(static node => node.IsRunning && !node.IsClient)
+                .Select(node => (node.Life, RoutingOf(node).RoleOf(_slot), needsCopies ? CacheOf(node).Held(key) : null)),
+        ];
+        _isSourceSilent =
+            !CompleteOwners.Any(static owner => !owner.IsPaused)
+            && cluster.Nodes.Any(node => (!node.IsRunning || node.IsPaused) && Cluster.Find(reader, node) is { IsLive: true });
+        LookAtRouting();
+    }
+
+    public TimeSpan Start { get; }
+
+    private FaultTimeline Timeline => _cluster.Judge.Timeline;
+
+    private IEnumerable<SimulatedNode> CompleteOwners =>
+        _servers.Where(static server => server.Role is SlotRole.Primary or SlotRole.Replica).Select(static server => server.Life.Node);
+
+    public void End(bool expectsFaults)
+    {
+        // Such a read begins only when that write has ended, so a stop in between refuses it.
+        _wasRefused |= _waitsForOwnWrite && _process.HasStopped;
+        _expectsFaults = expectsFaults;
+        if (_cluster.Simulation.Elapsed > Start)
+        {
+            LookAtRouting();
+        }
+    }
+
+    /// <summary>Why the read may lack an acknowledged write; null if it must not.</summary>
+    public Excuse? ExcuseFor(Write write, bool isMiss) =>
+        write.MayBeLost && !HoldersOf(write, isMiss).Any() ? (isMiss ? Excuse.OwnersCrashed : Excuse.OlderCopySurvived)
+        : _expectsFaults && ExcuseByFaults(write, isMiss) is { } excuse ? excuse
+        : _hasDeadOwner && _doSlotMapsDiffer && Start - write.End <= NewsOfDeath ? Excuse.OwnerDied
+        : (_expectsFaults || _cluster.HasSlowChanges) && HasGoneToNewOwners(write) ? Excuse.LateSlotMap
+        : Start - write.End < _cluster.Staleness ? Excuse.WrittenInTrouble
+        : isMiss && _cluster.IsAged && IsEvicted(write) ? Excuse.Evicted
+        : isMiss && HasDisk(Hindrance.FaultyDisk, _owners.Union(write.Owners), write.Start - DiskRetry) ? Excuse.DiskFails
+        : isMiss && HasDisk(Hindrance.FullDisk, _owners.Union(write.Owners), write.Start - FullDiskRetry) ? Excuse.DiskIsFull
+        : null;
+
+    /// <summary>Why the read may throw; null if it must not.</summary>
+    /// <param name="mayBeAbsent">A miss would have been right too.</param>
+    public Excuse? ExcuseForFailure(bool mayBeAbsent) =>
+        _wasRefused ? Excuse.ReaderStopped
+        : _expectsFaults && ExcuseBySilence(mayBeAbsent) is { } excuse ? excuse
+        : _cluster.Staleness > TimeSpan.Zero ? Excuse.NoOwnerAnswers
+        : mayBeAbsent && _isSourceSilent ? Excuse.SourceStalls
+        : mayBeAbsent && _doSlotMapsDiffer && (_expectsFaults || _hasDeadOwner || _cluster.HasSlowChanges) ? Excuse.MembersChange
+        : HasDisk(Hindrance.FaultyDisk, CompleteOwners.Any() ? _owners : _cluster.Nodes, Start) ? Excuse.DiskHangs
+        : null;
+
+    public override string ToString() =>
+        $"The reader's owners: {string.Join(' ', _owners.Select(static owner => owner.Name))}. At the start: "
+        + string.Join(", ", _servers.Select(static server => $"{server.Life.Node.Name} {server.Role} {server.Copy}"));
+
+    private static RoutingSnapshot RoutingOf(SimulatedNode node) => CacheOf(node).Engine.Context.Routing.Current;
+
+    private void LookAtRouting()
+    {
+        var routing = _process.Engine.Context.Routing.Current;
+        _owners.UnionWith(_cluster.OwnersOf(_key, routing));
+        _doSlotMapsDiffer |= _cluster.Simulation.RunningNodes.Any(node => RoutingOf(node).SlotMap.Hash != routing.SlotMap.Hash);
+        _hasDeadOwner |= routing.HasDeadOwners && routing.SlotMap.Owners(_slot).ToArray().Any(owner => !routing[owner].IsLive);
+    }
+
+    /// <summary>The servers that had the write at the start of the read, and still run. A tombstone does not disprove a miss.</summary>
+    private IEnumerable<SimulatedNode> HoldersOf(Write write, bool isMiss) =>
+        _servers
+            .Where(server =>
+                !server.Life.IsOver && server.Copy is { } copy && !(isMiss && copy.Value is null) && _cluster.History.Covers(copy, write)
+            )
+            .Select(static server => server.Life.Node);
+
+    /// <summary>Whether the write has reached none of the reader's owners, because its own owners use another slot map.</summary>
+    private bool HasGoneToNewOwners(Write write) => _doSlotMapsDiffer && Start - write.End < Recovery && !_owners.Overlaps(write.Owners);
+
+    private Excuse? ExcuseByFaults(Write write, bool isMiss)
+    {
+        SimulatedNode[] holders = [.. HoldersOf(write, isMiss)];
+        HashSet<SimulatedNode> askers = [_reader, .. _owners];
+        HashSet<SimulatedNode> involved = [.. askers, .. write.Owners, .. holders, write.Caller!.Value.Process.Time.Life.Node];
+        if (Timeline.Throughout(involved, write.End + SampleDelay, Start, Recovery) is not Hindrance.None and var hindrances)
+        {
+            return hindrances.HasFlag(Hindrance.Apart) ? Excuse.Partition : Excuse.WrittenInTrouble;
+        }
+
+        // A miss is wrong for as long as a holder counts as a member.
+        var absence = isMiss ? Hindrance.Apart : Hindrance.Away;
+        if (holders.Length > 0 && holders.All(holder => Timeline.Has(absence, askers, holder, Start - Recovery)))
+        {
+            return isMiss ? Excuse.OwnersSilent : Excuse.HoldersAway;
+        }
+
+        return _cluster.Judge.HasWeakSettings && Start - write.End < Recovery && _owners.Except(holders).Any() ? Excuse.WeakSettings : null;
+    }
+
+    private Excuse? ExcuseBySilence(bool mayBeAbsent)
+    {
+        var needed = _cluster.Options.ReadFrom == ReadFrom.Majority ? (_owners.Count / 2) + 1 : 1;
+        SimulatedNode[] answering = [.. _owners.Where(owner => !IsSilent(owner))];
+        return answering.Length < needed || IsSilent(_reader) ? Excuse.NoOwnerAnswers
+            : answering.Intersect(CompleteOwners).Count() < needed && _cluster.Servers.Any(IsSilent) ? Excuse.SourceStalls
+            : answering.SequenceEqual([_reader]) && _owners.Count > 1 && MayLackLease() ? Excuse.NoLease
+            : mayBeAbsent && answering.Length < _owners.Count ? Excuse.UnprovedMiss
+            : null;
+
+        bool MayLackLease() =>
+            _cluster.Servers.Count(IsSilent) > 1
+            || 2 * _cluster.Members.Network.Default.MaximumDelay > _cluster.Options.Timeouts.OwnerLease;
+
+        bool IsSilent(SimulatedNode node) =>
+            Timeline.Has(node == _reader ? Hindrance.Paused : Hindrance.Away | Hindrance.Down, [_reader], node, Start - Recovery);
+    }
+
+    /// <summary>Whether an owner lacks the value, and a server that may have had the value has evicted entries.</summary>
+    private bool IsEvicted(Write write) =>
+        _owners.Any(owner =>
+            owner.IsRunning && (CacheOf(owner).Held(_key)?.Value is null || !HoldersOf(write, isMiss: true).Contains(owner))
+        ) && _cluster.HasEvicted(_owners.Union(write.Owners));
+
+    private bool HasDisk(Hindrance fault, IEnumerable<SimulatedNode> nodes, TimeSpan since) =>
+        _cluster.MayLoseValues && nodes.Any(node => Timeline.Has(fault, [node], node, since - Recovery));
+}
