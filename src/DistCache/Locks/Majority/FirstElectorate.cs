@@ -120,7 +120,8 @@ internal sealed class FirstElectorate(NodeContext context, MajorityVotes votes, 
         return probed switch
         {
             Confirmation.TooEarly => true,
-            Confirmation.NoMajority => isYoung || (votes.Electorate?.UsesFence ?? founding.WaitsForListedSeeds),
+            Confirmation.NoMajority => isYoung
+                || (votes.Electorate?.UsesFence ?? (founding.WaitsForListedSeeds || founding.IsReplacingVoters)),
 
             // Nodes that began alone have voters as soon as they meet, but share a slot map, and so the leader of a lock, only seconds
             // later.

@@ -21,6 +21,9 @@ internal sealed class Founding(NodeContext context, LocalVoter localVoter, Voter
     /// <summary>The source lists instances that do not answer. That ends when the platform drops them, if they are dead.</summary>
     public bool WaitsForListedSeeds => _waitsForListedSeeds;
 
+    /// <summary>This server has just given up its voters, and is not fenced. New voters follow when the other servers agree.</summary>
+    public bool IsReplacingVoters => localVoter.Read() is { HoldOffMilliseconds: > 0, IsFenced: false };
+
     public void Abandon()
     {
         _obstacle = null;
