@@ -90,7 +90,7 @@ internal sealed class DelegatedWrite(NodeContext context, PendingWrite write, Re
                 _acknowledged is null
                 && isSmall
                 && left > TimeSpan.Zero
-                && (target is null || !context.PeerClient.IsReachable(target, routing))
+                && (target is null || !IsLikelyToAnswer(target, routing))
                 && _selector.ForgetWhoIsAhead()
             )
             {
@@ -135,6 +135,10 @@ internal sealed class DelegatedWrite(NodeContext context, PendingWrite write, Re
             }
         }
     }
+
+    /// <summary>A wait that ends because the owner is passed over does not open the circuit breaker.</summary>
+    private bool IsLikelyToAnswer(Member owner, RoutingSnapshot routing) =>
+        context.PeerClient.IsReachable(owner, routing) && stalled.WatchOf(owner, routing) is not { IsPassedOver: true };
 
     /// <summary>In an overloaded cluster, all owners get another chance while the caller waits.</summary>
     private bool TryBeginAgain()
