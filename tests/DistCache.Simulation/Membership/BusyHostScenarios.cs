@@ -11,7 +11,7 @@ public sealed class BusyHostScenarios
 
     [Test]
     [Category("Slow")]
-    [ShortRun]
+    [ShortRun(OneCaseIn = 3)]
     public void Busy_PausedAgainAndAgain_StaysAndACrashIsAgreedOn([Values(3, 5, 10)] int nodes, [Values] ClusterProfile profile)
     {
         var times = Enumerable.Range(1, Repetitions).Select(seed => Detect(nodes, profile, seed)).Order().ToArray();

@@ -8,7 +8,7 @@ public sealed class LossScenarios
     /// <summary>When messages are lost by chance, chance decides when a member is first given up; a minute after that, at the latest, it is over.</summary>
     [Test]
     [Category("Slow")]
-    [ShortRun]
+    [ShortRun(OneCaseIn = 3)]
     public void Loss_OnOneNodesLinks_AtMostOneRemovalAndReturnThenNone(
         [Values(3, 5, 10)] int nodes,
         [Values] ClusterProfile profile,

@@ -40,6 +40,7 @@ internal sealed class LessRoomScenarios : DiskScenarios
     }
 
     [Test]
+    [Category("Extended")]
     public void Files_OfANodeThatStaysSmall_AreSetAsideInTheEnd()
     {
         using var cluster = Cramped(nodes: 1, seed: 1);

@@ -10,6 +10,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
     /// <summary>Nodes that run for minutes would otherwise confirm their slots, and the files would be too old.</summary>
     [Test]
     [Category("Slow")]
+    [ShortRun(OneCaseIn = 6)]
     public void Nodes_ThatStartMinutesApart_HaveEverything([Values("crash", "stop", "save")] string end, [Values] bool isReversed)
     {
         using var cluster = Filled(3);
@@ -150,6 +151,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
 
     [Test]
     [Category("Slow")]
+    [Category("Extended")]
     public void Sides_OfALongPartition_OnlyTheLargerLoads()
     {
         using var cluster = Filled(3, new ReplicationOptions { TombstoneLifetime = TimeSpan.FromMinutes(10) });
@@ -221,6 +223,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
 
     [Test]
     [Category("Slow")]
+    [ShortRun(OneCaseIn = 2)]
     public void Power_FailsAtAnyStepOfALoad_LosesNothing([Values(1, 2)] int nodes)
     {
         using var cluster = Filled(nodes);
@@ -272,6 +275,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
 
     [Test]
     [Category("Slow")]
+    [Category("Extended")]
     public void Node_ThatWasCoveredBeforeTheOthersLostEntries_KeepsItsFiles()
     {
         using var cluster = Filled(5);

@@ -110,6 +110,7 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>A snapshot begins, and the power fails at one of its steps.</summary>
     [Test]
+    [ShortRun(OneCaseIn = 4)]
     public void Power_FailsAtAnyStepOfASnapshot_LosesNothing([ValueSource(nameof(Seeds))] int seed, [Range(1, 24)] int step)
     {
         using var cluster = Loaded(2, seed);

@@ -15,6 +15,7 @@ public sealed class NewcomerScenarios
     private static readonly double[] Moments = [0, 0.1, 0.3, 0.5, 0.7, 0.9, 0.98, 1, 1.02, 1.1, 1.5];
 
     [Test]
+    [ShortRun(OneCaseIn = 2)]
     public void Crash_OfAnyNode_AfterTwoJoinedTheFirst_LosesNothing([Range(0, 2)] int victim, [ValueSource(nameof(Moments))] double moment)
     {
         using var cluster = Started(1 + victim + (int)(100 * moment), newcomers: 2);
@@ -52,6 +53,7 @@ public sealed class NewcomerScenarios
 
     /// <summary>All copies are wanted: two of three may go at once.</summary>
     [Test]
+    [ShortRun(OneCaseIn = 2)]
     public void CrashOfTwo_WithTwoReplicasAndAllAcknowledging_LosesNothing(
         [Range(0, 2)] int survivor,
         [ValueSource(nameof(Moments))] double moment

@@ -9,11 +9,11 @@ namespace DistCache.Simulation.Replication;
 public sealed class OverflowScenarios
 {
     [TestCase(2, 1, 2)]
-    [TestCase(2, 1, 13)]
+    [TestCase(2, 1, 13, Category = "Extended")]
     [TestCase(3, 1, 2)]
-    [TestCase(3, 1, 13)]
+    [TestCase(3, 1, 13, Category = "Extended")]
     [TestCase(3, 0, 13)]
-    [TestCase(4, 2, 13)]
+    [TestCase(4, 2, 13, Category = "Extended")]
     public void Owner_PausedDuringAFlood_BringsNoOldValueBack(int nodes, int replicas, int secondsBeforeTheWrites)
     {
         using var run = new OverflowingCluster(nodes, options: new() { ReplicaCount = replicas });
@@ -132,6 +132,7 @@ public sealed class OverflowScenarios
     }
 
     [Test]
+    [ShortRun(OneCaseIn = 3)]
     public void Entries_ThatTheOtherOwnerConfirms_StayAfterAFloodOfRemovals(
         [Values(2, 3)] int nodes,
         [Values(Eviction.Lru, Eviction.None)] Eviction eviction,

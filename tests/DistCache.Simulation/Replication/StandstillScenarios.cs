@@ -20,6 +20,7 @@ public sealed class StandstillScenarios
     /// </summary>
     [Test]
     [Category("Slow")]
+    [ShortRun(OneCaseIn = 5)]
     public void AllNodes_StandStill_AndLoseNothing(
         [Values(0, 0.4, 2, 30)] double secondsBetweenStops,
         [Values(0, 3, 40)] double secondsBetweenStarts,
@@ -72,6 +73,7 @@ public sealed class StandstillScenarios
     /// <summary>Others went on without those that stood still, be they fewer or more: these begin anew, and nothing that they held is seen.</summary>
     [Test]
     [Category("Slow")]
+    [ShortRun(OneCaseIn = 5)]
     public void SomeNodes_StandStill_AndOthersGoOn_NothingReturns(
         [Values(1, 2)] int sleepers,
         [Values] bool machineSlept,
@@ -138,7 +140,7 @@ public sealed class StandstillScenarios
     /// </summary>
     [Test]
     [Category("Slow")]
-    [ShortRun]
+    [ShortRun(OneCaseIn = 2)]
     public void StarvedNode_FailsNothing_AndComparesOnceAStandstill([Values(3, 5)] int nodes, [Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(nodes, seed).Form();

@@ -12,6 +12,11 @@ internal static class Wire
 
     public static StampedRequest Carry(PeerRequest request, HybridClock sender)
     {
+        if (SkipsCodec(request))
+        {
+            return new StampedRequest(request, sender.Current, sender, Bytes: 0);
+        }
+
         var (head, message, bytes) = RoundTrip(request, sender);
         return new StampedRequest((PeerRequest)message, head.Clock, sender, bytes);
     }
@@ -19,12 +24,21 @@ internal static class Wire
     /// <summary>Releases the reply's memory after the encoding, as the transport does.</summary>
     public static StampedReply Carry(PeerReply reply, PeerRequest request, HybridClock sender)
     {
+        if (SkipsCodec(request))
+        {
+            return new StampedReply(reply, sender.Current, Bytes: 0);
+        }
+
         var (head, message, bytes) = RoundTrip(reply, sender);
         reply.Release();
         return head.Kind == MessageKind.Fault || head.Kind == MessageCodec.ReplyTo(request)
             ? new StampedReply((PeerReply)message, head.Clock, bytes)
             : throw new InvalidOperationException($"A message of the kind {head.Kind} does not answer a {request.GetType().Name}.");
     }
+
+    /// <summary>Scenarios run for idle hours, so only the swarms pay for encoding the messages of an idle cluster.</summary>
+    private static bool SkipsCodec(PeerRequest request) =>
+        SwarmRun.Current is null && request is ProbeRequest or GossipRequest or DigestRequest or RosterRequest or SlotInventoryRequest;
 
     private static (MessageHead Head, object Message, int Bytes) RoundTrip(object message, HybridClock sender)
     {
