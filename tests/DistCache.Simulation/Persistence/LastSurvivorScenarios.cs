@@ -1,4 +1,3 @@
-using DistCache.Protocol;
 using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Persistence;
@@ -16,6 +15,7 @@ internal sealed class LastSurvivorScenarios : DiskScenarios
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(20);
 
     [Test]
+    [Category("Extended")]
     public void Survivor_ThatStartsAlone_DoesNotReturnWhatTheOthersHaveReplaced([Values] bool saves, [Values(2, null)] int? later)
     {
         using var cluster = Filled(nodes: 3);

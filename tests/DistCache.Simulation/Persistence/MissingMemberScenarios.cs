@@ -78,7 +78,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
 
     [Test]
     [Category("Slow")]
-    [ShortRun(OneCaseIn = 2)]
+    [Category("Extended")]
     public void Minority_ThatWaitsInVain_AcceptsChangesAfterFiveMinutes_AndSetsItsFilesAsideInTheEnd([Values] bool restarts)
     {
         using var cluster = Filled(3);
@@ -123,7 +123,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
     /// <summary>Two nodes that died long ago must not vouch for each other.</summary>
     [Test]
     [Category("Slow")]
-    [ShortRun(OneCaseIn = 2)]
+    [Category("Extended")]
     public void Members_ThatWereGivenUp_BringNothingBack([Values] bool startFirst)
     {
         using var cluster = Filled(5, new ReplicationOptions { TombstoneLifetime = TimeSpan.FromMinutes(10) });
@@ -223,7 +223,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
 
     [Test]
     [Category("Slow")]
-    [ShortRun(OneCaseIn = 2)]
+    [Category("Extended")]
     public void Power_FailsAtAnyStepOfALoad_LosesNothing([Values(1, 2)] int nodes)
     {
         using var cluster = Filled(nodes);
@@ -325,6 +325,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
 
     [Test]
     [Category("Slow")]
+    [Category("Extended")]
     public void ThirtyNodes_ThatStartOneAfterAnother_HaveEverything_AndThenSendNoReports()
     {
         using var cluster = Filled(30);

@@ -7,6 +7,7 @@ namespace DistCache.Simulation.Persistence;
 internal sealed class RestartScenarios : DiskScenarios
 {
     [Test]
+    [Category("Extended")]
     public void AllNodes_KilledAndStarted_HaveEverything(
         [ValueSource(nameof(Seeds))] int seed,
         [Values] bool isMachineOff,
@@ -22,6 +23,7 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>In the middle of writes. Of these the last second may be gone, or back; what is older is there.</summary>
     [Test]
+    [Category("Extended")]
     public void AllNodes_KilledUnderLoad_HaveWhatIsOlderThanTheLastWrites([ValueSource(nameof(Seeds))] int seed, [Values] bool isMachineOff)
     {
         using var cluster = Loaded(3, seed);
@@ -33,12 +35,14 @@ internal sealed class RestartScenarios : DiskScenarios
 
         cluster.StartLoad();
         cluster.Simulation.Run(UntilSynced);
+        cluster.Judge.NoteCrashOfAll(UntilSynced);
         Restart(cluster, isMachineOff);
         cluster.CheckReads(prefix: "old");
     }
 
     /// <summary>What the others removed while a node was down does not come back with it.</summary>
     [Test]
+    [Category("Extended")]
     public void Node_DownWhileOthersGoOn_BringsNothingBack(
         [ValueSource(nameof(Seeds))] int seed,
         [Values(5, 55, 200)] int seconds,
@@ -86,6 +90,7 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>Only the members that went on know what was removed meanwhile, and none of them has files that tell it.</summary>
     [Test]
+    [Category("Extended")]
     public void Node_StartedWithMembersThatWentOnAndHaveNoFiles_BringsNothingBack(
         [ValueSource(nameof(Seeds))] int seed,
         [Values(2, 3)] int nodes,
@@ -172,6 +177,7 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>A disk that hangs stops no caller, and one that fails neither.</summary>
     [Test]
+    [Category("Extended")]
     public void Disk_ThatHangsOrFails_IsNotNoticedByCallers([Values] bool hangs)
     {
         using var cluster = Loaded(3, seed: 1);
@@ -202,6 +208,7 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>The start of its node ends without it, and the others have everything.</summary>
     [Test]
+    [Category("Extended")]
     public void Disk_ThatHangsFromAnyStepOfTheStartOn_HoldsItUpForABoundedTime(
         [ValueSource(nameof(Seeds))] int seed,
         [Values(1, 30, 60)] int step
@@ -220,6 +227,7 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>A single node has no other copy. The later steps are those of the rounds after the snapshot, when the writes beside it must be on disk too.</summary>
     [Test]
+    [Category("Extended")]
     public void Power_OfOneNodeFailsAtAnyStepOfASnapshotUnderWrites_UndoesTheLastSecondAtMost(
         [ValueSource(nameof(Seeds))] int seed,
         [Values(1, 3)] int nodes
@@ -263,6 +271,7 @@ internal sealed class RestartScenarios : DiskScenarios
     }
 
     [Test]
+    [ShortRun(OneCaseIn = 3)]
     public void Cluster_ScaledDownDeployedAndScaledUp_BringsNothingBack(
         [ValueSource(nameof(Seeds))] int seed,
         [Values(5, 90)] int seconds,

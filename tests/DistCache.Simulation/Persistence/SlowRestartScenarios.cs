@@ -8,6 +8,7 @@ internal sealed class SlowRestartScenarios : DiskScenarios
 {
     /// <summary>The last one to stop has everything.</summary>
     [Test]
+    [Category("Extended")]
     public void Member_ThatChecksItsFilesForLong_IsWaitedFor(
         [ValueSource(nameof(Seeds))] int seed,
         [Values(20, 90)] int seconds,

@@ -38,6 +38,7 @@ internal sealed class Excuse
     public static readonly Excuse OwnersSilent = new("Pauses and overload", "All owners of a key are silent.");
     public static readonly Excuse NoLease = new("Pauses and overload", "An owner has no lease, and the other owners of a key are silent.");
     public static readonly Excuse Evicted = new("A full cache", "The primary evicts an entry.");
+    public static readonly Excuse Unsaved = new("Persistence", "All owners of a key crash.");
     public static readonly Excuse FilesWait = new("Persistence", "Half of the nodes or fewer are back.");
     public static readonly Excuse DiskFails = new("Disk tier", "A read fails, or finds a damaged value.");
     public static readonly Excuse DiskIsFull = new("Disk tier", "The disk is full.");

@@ -1,4 +1,3 @@
-using DistCache.Protocol;
 using DistCache.Simulation.Tier;
 
 namespace DistCache.Simulation.Replication;

@@ -45,6 +45,9 @@ internal sealed record Write(string Key, int? Value, TimeSpan Start, TimeSpan? L
     /// <summary>A server with an entry of the key has ended since, in a way that the guarantees do not cover.</summary>
     public bool MayBeLost { get; set; }
 
+    /// <summary>All nodes have crashed before they had to have this write on disk.</summary>
+    public bool MayBeUnsaved { get; set; }
+
     /// <summary>The key's owners in the writer's slot map, at the start and at the acknowledgement.</summary>
     public HashSet<SimulatedNode> Owners { get; } = [];
 

@@ -80,6 +80,7 @@ internal sealed class JudgedRead
     /// <summary>Why the read may lack an acknowledged write; null if it must not.</summary>
     public Excuse? ExcuseFor(Write write, bool isMiss) =>
         write.MayBeLost && !HoldersOf(write, isMiss).Any() ? (isMiss ? Excuse.OwnersCrashed : Excuse.OlderCopySurvived)
+        : write.MayBeUnsaved ? Excuse.Unsaved
         : _expectsFaults && ExcuseByFaults(write, isMiss) is { } excuse ? excuse
         : _hasDeadOwner && _doSlotMapsDiffer && Start - write.End <= NewsOfDeath ? Excuse.OwnerDied
         : (_expectsFaults || _cluster.HasSlowChanges) && HasGoneToNewOwners(write) ? Excuse.LateSlotMap

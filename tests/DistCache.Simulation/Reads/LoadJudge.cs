@@ -35,6 +35,15 @@ internal sealed class LoadJudge(CacheCluster cluster)
         ServerLost?.Invoke(server);
     }
 
+    /// <summary>Allows the latest writes to be lost, because all nodes crash now.</summary>
+    public void NoteCrashOfAll(TimeSpan untilSaved)
+    {
+        foreach (var write in cluster.History.Keys.SelectMany(cluster.History.WritesOf))
+        {
+            write.MayBeUnsaved |= write.Start > cluster.Simulation.Elapsed - untilSaved;
+        }
+    }
+
     /// <summary>Keeps the timeline up to date for as long as faults are expected.</summary>
     public void WatchFaults()
     {

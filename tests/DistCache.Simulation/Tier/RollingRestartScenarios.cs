@@ -17,6 +17,7 @@ internal sealed class RollingRestartScenarios
     /// <summary>While one node is down, the values fill eight to nine tenths of each other tier.</summary>
     [TestCase(3, 1_000, false)]
     [TestCase(4, 1_300, true)]
+    [Category("Extended")]
     public void RollingRestart_ThatWaitsUntilItIsSafe_LosesNothing_AndDoesNotWarn(int nodes, int keys, bool isDownForLong)
     {
         using var cluster = Fill(nodes, latencyMilliseconds: 200, keys);
@@ -43,6 +44,7 @@ internal sealed class RollingRestartScenarios
 
     [TestCase(3, 140)]
     [TestCase(4, 170)]
+    [Category("Extended")]
     public void Stop_BeforeTheCopiesOfTheLastNodeAreRestored_SendsTheSoleCopiesFirst(int nodes, int latencyMilliseconds)
     {
         using var cluster = Fill(nodes, latencyMilliseconds);

@@ -1,5 +1,3 @@
-using DistCache.Simulation.Application;
-using DistCache.Simulation.Persistence;
 using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Tier;
