@@ -131,6 +131,9 @@ internal sealed class JudgedRead
         SimulatedNode[] holders = [.. HoldersOf(write, isMiss)];
         HashSet<SimulatedNode> askers = [_reader, .. _owners];
         HashSet<SimulatedNode> involved = [.. askers, .. write.Owners, .. holders, write.Caller!.Value.Process.Time.Life.Node];
+
+        // An owner may have imported its older copy from a node on its own side of a partition.
+        involved.UnionWith(_servers.Where(static server => server.Copy is not null).Select(static server => server.Life.Node));
         if (Timeline.Throughout(involved, write.End + SampleDelay, Start, Recovery) is not Hindrance.None and var hindrances)
         {
             return hindrances.HasFlag(Hindrance.Apart) ? Excuse.Partition : Excuse.WrittenInTrouble;
