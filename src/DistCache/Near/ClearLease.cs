@@ -32,6 +32,9 @@ internal sealed class ClearLease(NodeContext context)
     /// <summary>Raised with each page of clears, before the lease is extended.</summary>
     public event Action<IReadOnlyList<PrefixClear>>? Learned;
 
+    /// <summary>The timestamp at which the lease ends; null before the first lease. For tests.</summary>
+    public long? End => Volatile.Read(ref _end) is not long.MinValue and var end ? end : null;
+
     /// <summary>Whether the lease runs at this timestamp. Renews it in time.</summary>
     public bool Use(long now)
     {

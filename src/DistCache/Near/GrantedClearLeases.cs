@@ -34,6 +34,15 @@ internal sealed class GrantedClearLeases(RoutingManager routingManager, TimeProv
         }
     }
 
+    /// <summary>The timestamp at which a client's lease ends; null if the client has had none. For tests.</summary>
+    public long? EndOf(NodeIdentity client)
+    {
+        lock (_lock)
+        {
+            return _ends.TryGetValue(client, out var end) ? end : null;
+        }
+    }
+
     private void ForgetEndedClientsLocked()
     {
         var live = routingManager.Current.Others.Select(static member => member.Record.Identity).ToHashSet();

@@ -59,6 +59,8 @@ internal sealed class PrefixCleaner(
     /// <summary>The lease of this node, if it is a client.</summary>
     public ClearLease Lease => lease;
 
+    public GrantedClearLeases GrantedLeases => _granted;
+
     public void Start()
     {
         lease.Learned += clears => Handle(new ClearRequest(clears));

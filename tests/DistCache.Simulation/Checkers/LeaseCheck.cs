@@ -47,6 +47,9 @@ internal sealed class LeaseCheck(Simulation simulation)
             case OwnerLeaseRequest:
                 CheckOwnerLease(holder);
                 break;
+            case ClearedRequest { Lease: not null }:
+                CheckClearLease(holder);
+                break;
             case SuspendRequest suspension:
                 CheckSuspension(holder, suspension.Owner.Name);
                 break;
@@ -103,6 +106,13 @@ internal sealed class LeaseCheck(Simulation simulation)
                 Compare(Goal.ReplicaLease, holder, relied, KeptAt(primary, data => data.ReplicaLeases.LeaseEndOf(name)));
             }
         }
+    }
+
+    /// <summary>One server's grant is enough, because a clear asks all servers.</summary>
+    private void CheckClearLease(CacheProcess client)
+    {
+        var kept = _processes.Max(server => server.Time.TrueTimeUntil(server.Engine.Data.Cleaner.GrantedLeases.EndOf(client.Identity)));
+        Compare(Goal.ClearLease, client, client.Time.TrueTimeUntil(client.Engine.Data.Cleaner.Lease.End), kept);
     }
 
     /// <summary>One arbiter's grant is enough.</summary>

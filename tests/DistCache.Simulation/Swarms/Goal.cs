@@ -32,6 +32,7 @@ internal enum Goal
     DiskRead = 1 << 22,
     FileLoad = 1 << 23,
     DatabaseWrite = 1 << 24,
+    ClearLease = 1 << 25,
 }
 
 /// <summary>Recognizes the goals that show on the network.</summary>

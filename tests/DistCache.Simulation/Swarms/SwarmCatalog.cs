@@ -35,7 +35,7 @@ internal static class SwarmCatalog
             static seed => NearSwarm.Run(seed, clients: 2),
             2,
             6,
-            Goal.NearLease | Goal.NearCopyRead,
+            Goal.NearLease | Goal.ClearLease | Goal.NearCopyRead,
             Conditions.DriftForReads
         ),
         new("churn", ChurnSwarm.Run, 6, 40, Goal.Import | Goal.ReplicaRead | Goal.AgedCluster, Conditions.DriftForReads),
