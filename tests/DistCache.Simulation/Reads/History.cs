@@ -51,6 +51,12 @@ internal sealed record Write(string Key, int? Value, TimeSpan Start, TimeSpan? L
     /// <summary>The key's owners in the writer's slot map, at the start and at the acknowledgement.</summary>
     public HashSet<SimulatedNode> Owners { get; } = [];
 
+    /// <summary>The owners that the writer passed over as suspended at the acknowledgement.</summary>
+    public HashSet<SimulatedNode> Suspended { get; } = [];
+
+    /// <summary>How many entries each process of an aged cluster had evicted when the write began.</summary>
+    public Dictionary<CacheProcess, long> EarlierEvictions { get; } = [];
+
     public void Fail(TimeSpan now, ulong wrongClock) => (FailedAt, WrongClock) = (now, wrongClock);
 
     public void Cancel(TimeSpan now) => CancelledAt = now;
@@ -227,10 +233,8 @@ internal sealed class History(Func<bool> hasWrongClocks)
     private bool HasWonByItsClock(Write? source, Write write) =>
         source is not null
         && hasWrongClocks()
-        && (
-            source.Version > write.Version
-            || (!write.WasSettled && source.End >= write.Start - UnsettledResolution && !WasGivenUpBefore(source, write))
-        );
+        && !write.WasSettled
+        && (source.Version > write.Version || (source.End >= write.Start - UnsettledResolution && !WasGivenUpBefore(source, write)));
 
     /// <summary>
     /// Whether the source's caller had given up before the write began. Within one process, a failure or a cancellation counts. Between

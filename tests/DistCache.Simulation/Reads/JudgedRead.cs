@@ -134,19 +134,44 @@ internal sealed class JudgedRead
 
         // An owner may have imported its older copy from a node on its own side of a partition.
         involved.UnionWith(_servers.Where(static server => server.Copy is not null).Select(static server => server.Life.Node));
-        if (Timeline.Throughout(involved, write.End + SampleDelay, Start, Recovery) is not Hindrance.None and var hindrances)
+        var hindrances = Timeline.Throughout(involved, write.End + SampleDelay, Start, Recovery);
+        if (hindrances.HasFlag(Hindrance.Apart))
         {
-            return hindrances.HasFlag(Hindrance.Apart) ? Excuse.Partition : Excuse.WrittenInTrouble;
+            return Excuse.Partition;
+        }
+
+        // An owner that has missed the write answers with what it had before, so it misses only if it had no value.
+        var doAllOwnersHaveValues = _owners.All(owner =>
+            _servers.Any(server => server.Life.Node == owner && server.Copy?.Value is not null)
+        );
+        if (hindrances != Hindrance.None && !(isMiss && doAllOwnersHaveValues) && !IsLackedOnlyBySuspendedOwner(write, holders))
+        {
+            return Excuse.WrittenInTrouble;
         }
 
         // A miss is wrong for as long as a holder counts as a member.
         var absence = isMiss ? Hindrance.Apart : Hindrance.Away;
-        if (holders.Length > 0 && holders.All(holder => Timeline.Has(absence, askers, holder, Start - Recovery)))
+        var hasNewOwner = _owners.Except(CompleteOwners).Any();
+        if ((isMiss || hasNewOwner) && holders.Length > 0 && holders.All(holder => Timeline.Has(absence, askers, holder, Start - Recovery)))
         {
             return isMiss ? Excuse.OwnersSilent : Excuse.HoldersAway;
         }
 
         return _cluster.Judge.HasWeakSettings && Start - write.End < Recovery && _owners.Except(holders).Any() ? Excuse.WeakSettings : null;
+    }
+
+    /// <summary>A suspended owner that still reaches the others returns no older value.</summary>
+    private bool IsLackedOnlyBySuspendedOwner(Write write, SimulatedNode[] holders)
+    {
+        if (_owners.Except(holders).ToArray() is not [var stale] || !write.Suspended.Contains(stale))
+        {
+            return false;
+        }
+
+        SimulatedNode[] nodes = [.. _cluster.Nodes];
+        return !nodes.Any(node =>
+            Timeline.Has(node == stale ? Hindrance.CutOff | Hindrance.Down : Hindrance.Away | Hindrance.Down, nodes, node, write.Start)
+        );
     }
 
     private Excuse? ExcuseBySilence(bool mayBeAbsent)
@@ -160,18 +185,24 @@ internal sealed class JudgedRead
             : null;
 
         bool MayLackLease() =>
-            _cluster.Servers.Count(IsSilent) > 1
+            _cluster.Servers.Any(HasSuspendedReader)
+            || _cluster.Servers.Count(IsSilent) > 1
             || 2 * _cluster.Members.Network.Default.MaximumDelay > _cluster.Options.Timeouts.OwnerLease;
 
         bool IsSilent(SimulatedNode node) =>
             Timeline.Has(node == _reader ? Hindrance.Paused : Hindrance.Away | Hindrance.Down, [_reader], node, Start - Recovery);
     }
 
-    /// <summary>Whether an owner lacks the value, and a server that may have had the value has evicted entries.</summary>
+    private bool HasSuspendedReader(SimulatedNode arbiter) =>
+        arbiter.IsRunning
+        && CacheOf(arbiter).Engine.Data.Arbiter.EndsOf(_process.Identity.Name)?.Suspension
+            > CacheOf(arbiter).Time.After(Start - _cluster.Simulation.Elapsed);
+
+    /// <summary>Whether an owner lacks the value, and a server that may have had the value has evicted entries since the write.</summary>
     private bool IsEvicted(Write write) =>
         _owners.Any(owner =>
             owner.IsRunning && (CacheOf(owner).Held(_key)?.Value is null || !HoldersOf(write, isMiss: true).Contains(owner))
-        ) && _cluster.HasEvicted(_owners.Union(write.Owners));
+        ) && _cluster.HasEvicted(_owners.Union(write.Owners), since: write);
 
     private bool HasDisk(Hindrance fault, IEnumerable<SimulatedNode> nodes, TimeSpan since) =>
         _cluster.MayLoseValues && nodes.Any(node => Timeline.Has(fault, [node], node, since - Recovery));

@@ -247,9 +247,11 @@ internal sealed class CacheCluster : IDisposable
     /// <summary>Whether a link is so fast that no writer skips a replica because of a late reply.</summary>
     public bool IsQuick(Link link) => 2 * link.MaximumDelay < Options.Timeout / 4 && link.Lateness == 0;
 
-    /// <summary>Whether a present or an earlier process on one of these nodes has evicted entries.</summary>
-    public bool HasEvicted(IEnumerable<SimulatedNode> nodes) =>
-        _processes.Exists(cache => nodes.Contains(cache.Time.Life.Node) && cache.Store.Statistics.EvictedForSize > 0);
+    /// <summary>Whether a present or an earlier process on one of these nodes has evicted entries since a write began.</summary>
+    public bool HasEvicted(IEnumerable<SimulatedNode> nodes, Write since) =>
+        _processes.Exists(cache =>
+            nodes.Contains(cache.Time.Life.Node) && cache.Store.Statistics.EvictedForSize > since.EarlierEvictions.GetValueOrDefault(cache)
+        );
 
     /// <summary>
     /// Starts a caller on each given node, by default on all nodes. Each caller reads, sets and removes random keys until
@@ -324,6 +326,11 @@ internal sealed class CacheCluster : IDisposable
         Judge.WatchFaults();
         var write = History.Begin(key, isRemove, Simulation.Elapsed, lifetime, isSliding, CacheOf(node));
         write.Owners.UnionWith(OwnersOf(key, node));
+        foreach (var cache in IsAged ? _processes : [])
+        {
+            write.EarlierEvictions[cache] = cache.Store.Statistics.EvictedForSize;
+        }
+
         return write;
     }
 
@@ -333,6 +340,7 @@ internal sealed class CacheCluster : IDisposable
         {
             write.Acknowledge(Simulation.Elapsed, HighestHeld(node, write.Key), IsSettled() && IsQuick(Members.Network.Default));
             write.Owners.UnionWith(OwnersOf(write.Key, node));
+            write.Suspended.UnionWith(write.Owners.Where(owner => PassesOver(CacheOf(node), owner)));
             ReplicaReads.Acknowledged(node, write);
             return;
         }
@@ -422,6 +430,13 @@ internal sealed class CacheCluster : IDisposable
         }
 
         Members.Dispose();
+    }
+
+    private static bool PassesOver(CacheProcess writer, SimulatedNode owner)
+    {
+        var routing = writer.Engine.Context.Routing.Current;
+        return routing.SlotMap.IndexOf(CacheOf(owner).Identity.Name) is >= 0 and var index
+            && writer.Engine.Data.StalledOwners.WatchOf(index, routing) is { IsPassedOver: true };
     }
 
     private async void OperateOnce(SimulatedNode node)
