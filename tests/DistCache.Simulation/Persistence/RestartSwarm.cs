@@ -20,7 +20,6 @@ public sealed class RestartSwarm
     /// <summary>Crashes during a load (72), a deletion (166), a first round of the log (315) and a hand-off (233, 802, 877, 1081).</summary>
     [Test]
     [Category("Slow")]
-    [Category("Extended")]
     public void Crash_AtAnAwkwardMoment_LosesNothingAndBringsNothingBack([Values(72, 166, 233, 315, 802, 877, 1081)] int seed) => Run(seed);
 
     /// <summary>Two of three nodes go on after a restart without the node that stopped last. Then that node starts first.</summary>

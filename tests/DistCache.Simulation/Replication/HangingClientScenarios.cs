@@ -52,6 +52,23 @@ public sealed class HangingClientScenarios
     }
 
     [Test]
+    public void Client_WithOnlyTheFirstPageOfTheClearsThatItMissed_HasNoLease()
+    {
+        using var cluster = new CacheCluster(1, hasNearCopies: true, clients: 1).Form();
+        var (server, client) = (CacheOf(cluster.Servers[0]), CacheOf(cluster.Clients[0]));
+        Miss(cluster, isPaused: false, () => Task.WhenAll(Enumerable.Range(0, 100).Select(i => server.ClearAsync($"{i}".PadRight(900)))));
+        var (lease, pages) = (client.Engine.Data.Cleaner.Lease, 0);
+        lease.Learned += _ => pages++;
+
+        lease.Use(client.Time.GetTimestamp());
+        cluster.Members.Network.Loses = static message => message is StampedReply { Reply: ClearedReply { IsLast: true } };
+        cluster.Simulation.Run(Second / 50);
+
+        Assert.That(pages, Is.Positive);
+        Assert.That(lease.Use(client.Time.GetTimestamp()), Is.False);
+    }
+
+    [Test]
     public void Client_ThatMissedATagRemoval_ServesNoObjectWithTheTag([Values] bool isPaused, [Values] bool isLocalOnly)
     {
         using var cluster = new CacheCluster(1, hasNearCopies: true, hasObjects: true, clients: 1).Form();

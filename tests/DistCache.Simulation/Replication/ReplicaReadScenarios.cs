@@ -64,6 +64,19 @@ public sealed class ReplicaReadScenarios : IDisposable
     }
 
     [Test]
+    public void SecondCopy_ThatAReplicaMissesDuringItsLastLease_WaitsForThatLeaseToo()
+    {
+        Start();
+        var first = SendOnlyToPrimary(2, waitsForAll: false);
+        _cluster.Simulation.Run(Second / 200);
+        Assert.That(first.IsCompleted, Is.False, "The first copy waits for the lease.");
+
+        Await(SendOnlyToPrimary(3, waitsForAll: false));
+
+        Assert.That(Read(), Is.EqualTo(3));
+    }
+
+    [Test]
     public void Replica_ThatMissesTheCopyOfAChange_AsksThePrimary()
     {
         Start();

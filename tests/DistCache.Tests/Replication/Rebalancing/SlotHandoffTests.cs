@@ -45,6 +45,46 @@ public sealed class SlotHandoffTests
         Assert.That(stranger.Held(Key), Is.Not.Null);
     }
 
+    [Test]
+    public void AStray_ThatIsOverwrittenWhileItIsOffered_ReachesTheOwnersWithItsNewValue()
+    {
+        using var cluster = new InMemoryCluster("a", "b", "c");
+        var owners = cluster.OwnersOf(Key).ToArray();
+        var stranger = cluster.Nodes.Except(owners).Single();
+        var arrival = new TaskCompletionSource();
+        var offers = 0;
+        cluster.Hold = (from, _, request) =>
+            from == stranger && request is ReplicateRequest && ++offers == owners.Length ? arrival.Task : null;
+        Hold(stranger);
+        cluster.Time.Advance(DistCache.Replication.SlotHandoff.Interval);
+        Assert.That(offers, Is.EqualTo(owners.Length));
+
+        Hold(stranger, value: 2);
+        arrival.SetResult();
+        cluster.Time.Advance(ThreeRounds);
+
+        Assert.That(owners.Select(owner => owner.Held(Key)), Is.All.EqualTo(new byte[] { 2 }));
+    }
+
+    [Test]
+    public void AStray_ThatItsOwnersRefuse_IsKeptOnlyIfItMustNotBeEvicted([Values] bool isLock)
+    {
+        using var cluster = new InMemoryCluster("a", "b", "c");
+        byte[] key = isLock ? [.. KeySpaces.Lock.Prefix, .. Key] : Key;
+        var owners = cluster.OwnersOf(key).ToArray();
+        var stranger = cluster.Nodes.Except(owners).Single();
+        cluster.Replied = reply =>
+        {
+            Array.ForEach(owners, owner => owner.Store.Forget(key));
+            return reply is ReplicateReply stored ? stored with { Outcome = ReplicateOutcome.Refused, Held = default } : reply;
+        };
+
+        Hold(stranger, key: key);
+        cluster.Time.Advance(ThreeRounds);
+
+        Assert.That(stranger.Held(key), isLock ? Is.Not.Null : Is.Null);
+    }
+
     /// <summary>What it owns by its own table says nothing about who owns it by the other's.</summary>
     [Test]
     public void AnOffer_ByAnotherTable_IsNotAnswered()
@@ -56,9 +96,15 @@ public sealed class SlotHandoffTests
         Assert.That(((CompareReply)owner.HandleAsync(cluster.Nodes[1].Identity, offer).Result).IsOwner, Is.False);
     }
 
-    private static void Hold(InMemoryNode node) =>
+    private static void Hold(InMemoryNode node, byte value = 1, byte[]? key = null) =>
         node.Engine.Data.ReplicaWrites.Take(
-            new EntryRecord(Key, new EntryVersion(node.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }),
+            new EntryRecord(
+                key ?? Key,
+                new EntryVersion(node.Clock.Next(), 1),
+                RemainingTime.Unlimited,
+                EntryFlags.None,
+                new byte[] { value }
+            ),
             out _
         );
 }

@@ -1,0 +1,77 @@
+using DistCache.Locks;
+using DistCache.Protocol;
+using static DistCache.Simulation.Replication.CacheCluster;
+
+namespace DistCache.Simulation.Locks;
+
+/// <summary>Rules of voters and witnesses whose breach gives a lock two holders only after a sequence of faults that swarms seldom meet.</summary>
+internal sealed class VoterRuleScenarios : MajorityScenario
+{
+    [Test]
+    public void Voter_ThatHasPromisedABallot_ConfirmsNoRenewal()
+    {
+        Form(servers: 3);
+        ExpectVoters(Nodes);
+        var voter = RuleOf(Nodes[0]).Voter;
+        var (id, electorate) = (voter.State.Self.Id, voter.State.Electorate!);
+        var renewal = new VoteRequest(
+            WitnessAction.Renew,
+            id,
+            electorate.Lineage,
+            electorate.Number,
+            Lock: 1,
+            Holder: 2,
+            Milliseconds: 1_000
+        );
+        Assert.That(voter.Handle(renewal).Vote, Is.EqualTo(Vote.Accepted));
+
+        voter.Handle(new ProposeRequest(id, electorate.Lineage, electorate.Number, new Ballot(100, id), []));
+
+        Assert.That(voter.Handle(renewal).Vote, Is.EqualTo(Vote.Abstains));
+    }
+
+    [Test]
+    public void NewLineage_AfterAllVotersHaveGivenUp_IsHeldOffOnEveryServer()
+    {
+        Form(servers: 3);
+        ExpectVoters(Nodes);
+        Assert.That(TryLock(Nodes[0]));
+
+        Array.ForEach(Nodes, static node => RuleOf(node).Voter.Abandon());
+        Simulation.RunUntil(
+            () => Nodes.All(static node => RuleOf(node).Voter.State.Electorate is not null),
+            20 * Second,
+            "there are new voters"
+        );
+
+        Assert.That(Nodes.Select(static node => RuleOf(node).Voter.Read().HoldOffMilliseconds), Is.All.Positive);
+    }
+
+    [Test]
+    public void Renewal_OfAClaimFromAnotherLineage_IsRefused()
+    {
+        Form(servers: 3);
+        var held = Await(CacheOf(Nodes[0]).Caches.Items.TryAcquireLockAsync("job").AsTask())!;
+        var (votes, claim) = (RuleOf(Nodes[0]).Votes, ((LockLease)held.Lease).Reliance!.Value.Claim!);
+        Assert.That(Await(votes.ConfirmAsync(claim, Second, isRenewal: true)), Is.EqualTo(Confirmation.Confirmed));
+
+        claim.Lineage++;
+
+        Assert.That(Await(votes.ConfirmAsync(claim, Second, isRenewal: true)), Is.EqualTo(Confirmation.Held));
+    }
+
+    [Test]
+    public void Witnesses_ThatHaveAllJustStarted_ConfirmAClaimOnlyIfNoClientCanHoldTheLock([Values(0, 1)] int clients)
+    {
+        Create(servers: 3, clients, hasRule: false, minimumMembers: 2);
+        Cluster.Form();
+
+        var confirmation = Await(
+            CacheOf(Nodes[0]).Engine.Locks.Quorum.ConfirmAsync(LockClaim.ForProbe(lockHash: 0, false), Second, isRenewal: false)
+        );
+
+        Assert.That(confirmation, Is.EqualTo(clients == 0 ? Confirmation.Confirmed : Confirmation.TooFewInformed));
+    }
+
+    private static MajorityRule RuleOf(SimulatedNode node) => CacheOf(node).Engine.Locks.Majority;
+}
