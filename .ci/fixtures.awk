@@ -12,6 +12,7 @@ BEGIN { RS = "<" }
 /^UnitTest / { id = attribute("id") }
 /^TestMethod / {
     fixture = attribute("className")
+    gsub(/&quot;/, "\"", fixture)
     seconds[fixture] += secondsOfTest[FILENAME, id]
     tests[fixture]++
 }

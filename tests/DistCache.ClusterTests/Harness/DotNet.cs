@@ -4,7 +4,7 @@ namespace DistCache.ClusterTests;
 internal static class DotNet
 {
     /// <summary>A build takes seconds; a busy machine may take many times as long.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(9);
 
     /// <summary>
     /// Nothing is fetched, so neither a cold package cache nor a lost network matters: what is built has no packages, except that the SDK would fetch
@@ -48,7 +48,7 @@ internal static class DotNet
     {
         string[] switches = ["-p:PublishAot=true", "-p:UseAppHost=true", "-p:TreatWarningsAsErrors=false", "-p:TrimmerSingleWarn=false"];
         string[] arguments = ["publish", project, "--output", output, "--use-current-runtime", .. BuildSwitches, .. switches];
-        var result = await ChildProcess.RunAsync(Programs.DotNet, arguments, timeout: TimeSpan.FromMinutes(9));
+        var result = await ChildProcess.RunAsync(Programs.DotNet, arguments, timeout: Patience);
         result.EnsureSuccess();
         return [.. result.Output.Split('\n').Where(line => line.Contains("warning IL", StringComparison.Ordinal))];
     }
