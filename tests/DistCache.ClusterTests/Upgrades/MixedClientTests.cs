@@ -1,10 +1,12 @@
 namespace DistCache.ClusterTests;
 
-/// <summary>Releases 0.1 and 0.2 would give a client slots, so they are never members beside one. Release 0.3 knows clients.</summary>
+/// <summary>
+/// Releases 0.1 and 0.2 would give a client slots, so they are never members beside one. Release 0.3 knows clients.
+/// The fixture runs alone: 0.1 and 0.2 log only the first fault of each seed, and on a busy machine that is a time-out, not the refusal.
+/// </summary>
 [Platform(Unix)]
 [Category("Processes")]
 [Category("Extended")]
-[Parallelizable]
 internal sealed class MixedClientTests : ClusterTest
 {
     private const string ShortJoin = "--DistCache:Cluster:JoinTimeout=1s";
