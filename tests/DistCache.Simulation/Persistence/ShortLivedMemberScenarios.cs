@@ -8,12 +8,6 @@ internal sealed class ShortLivedMemberScenarios : DiskScenarios
     private const int ShortLived = 11;
     private const int Counters = 100;
 
-    /// <summary>
-    /// With this seed each crash is noticed within a settle window. Otherwise two short-lived servers are the only owners of some slots,
-    /// whose counters the guarantees allow to be refused.
-    /// </summary>
-    private const int Seed = 3;
-
     [Test]
     [Category("Slow")]
     [ShortRun(OneCaseIn = 5)]
@@ -68,7 +62,7 @@ internal sealed class ShortLivedMemberScenarios : DiskScenarios
 
     private static CacheCluster StablePair(ClusterProfile profile = ClusterProfile.Fast)
     {
-        var cluster = new CacheCluster(2, Seed, disks: 3 + ShortLived, profile: profile).Form();
+        var cluster = new CacheCluster(2, disks: 3 + ShortLived, profile: profile).Form();
         Assert.That(Increment(cluster, "old"), Is.All.EqualTo(1));
         cluster.Simulation.Run(TimeSpan.FromSeconds(5));
         return cluster;

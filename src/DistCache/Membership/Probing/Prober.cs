@@ -278,6 +278,11 @@ internal sealed class Prober(
             memberTable.Reachability.Missed(entry);
             End(entry, "its address refuses connections", now);
         }
+        else if (probe is { IsRefused: true, IsOver: true } && probe.Helpers.Count < needed)
+        {
+            // A member has joined since the helpers were chosen, and the refusal now needs its confirmation too.
+            AskHelper(probe, now);
+        }
         else if (probe.IsOver)
         {
             Conclude(probe, now);
