@@ -1,3 +1,5 @@
+using System.Text;
+using DistCache.Replication;
 using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Sources;
@@ -24,7 +26,7 @@ internal sealed class SourceCluster : IDisposable
         );
         Database = new SimulatedDatabase(Simulation);
         WithoutSource.UnionWith(clients > 0 ? Caches.Servers : []);
-        Caches.Judge.ServerLost += _ => ExcusePendingKeys(Excuse.PendingValueCrashed);
+        Caches.Judge.ServerLost += server => ExcusePendingKeys(Excuse.PendingValueCrashed, ItemsHeldBy(server));
     }
 
     public CacheCluster Caches { get; }
@@ -135,12 +137,22 @@ internal sealed class SourceCluster : IDisposable
     private bool IsSaved(Item item) => Database[item.Key] == item.Acknowledged || item.Unknown.Contains(Database[item.Key]);
 
     /// <summary>A fault can lose only the writes that have not reached the database yet.</summary>
-    private void ExcusePendingKeys(Excuse excuse)
+    private void ExcusePendingKeys(Excuse excuse, IEnumerable<Item> items)
     {
-        foreach (var item in _items.Where(item => item.Unknown.Count > 0 || !IsSaved(item)))
+        foreach (var item in items.Where(item => item.Unknown.Count > 0 || !IsSaved(item)))
         {
             item.Excuse ??= excuse;
         }
+    }
+
+    /// <summary>The items of which a server has the value, or the record of a pending write.</summary>
+    private IEnumerable<Item> ItemsHeldBy(CacheProcess server)
+    {
+        var keys = ScanPage<string>
+            .Scan(server.Store, server.Store.HeldSlots(), static (_, _) => true, static (key, _) => Encoding.UTF8.GetString(key))
+            .SelectMany(static page => page.Entries)
+            .ToList();
+        return _items.Where(item => keys.Exists(key => key.EndsWith(item.Key, StringComparison.Ordinal)));
     }
 
     /// <summary>Whether several servers are away or the cluster is split, or the cluster has not settled since then.</summary>
@@ -202,7 +214,7 @@ internal sealed class SourceCluster : IDisposable
         _isDisturbed = IsDisturbed();
         if (_isDisturbed)
         {
-            ExcusePendingKeys(Excuse.OwnersAwayInTurn);
+            ExcusePendingKeys(Excuse.OwnersAwayInTurn, _items);
         }
     }
 
