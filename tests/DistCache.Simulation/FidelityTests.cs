@@ -36,6 +36,10 @@ public sealed class FidelityTests
     }
 
     [Test]
+    public void Greeting_AfterItsEncoding_StillSkipsTheBackOff() =>
+        Assert.That(Wire.Carry(new TouchRequest([]) { IsGreeting = true }, new Entries.HybridClock(TimeProvider.System)).SkipsBackOff);
+
+    [Test]
     public void Clocks_ThatDrift_DifferInSpeedAndFireTheirTimersOnTime()
     {
         var conditions = Conditions.Ideal with { DriftPerMillion = Conditions.DriftForReads };

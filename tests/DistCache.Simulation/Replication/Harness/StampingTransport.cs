@@ -14,7 +14,10 @@ internal sealed record StampedRequest(PeerRequest Request, ulong Clock, HybridCl
 
     public override TimeSpan ExtraTime => Request.ExtraTime;
 
-    public override bool SkipsBackOff => Request.SkipsBackOff;
+    /// <summary>The request before its encoding, which drops what only the sender's transport needs.</summary>
+    public PeerRequest Original { get; init; } = Request;
+
+    public override bool SkipsBackOff => Original.SkipsBackOff;
 }
 
 internal sealed record StampedReply(PeerReply Reply, ulong Clock, int Bytes) : PeerReply;

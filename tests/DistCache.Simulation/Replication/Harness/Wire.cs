@@ -18,7 +18,7 @@ internal static class Wire
         }
 
         var (head, message, bytes) = RoundTrip(request, sender);
-        return new StampedRequest((PeerRequest)message, head.Clock, sender, bytes);
+        return new StampedRequest((PeerRequest)message, head.Clock, sender, bytes) { Original = request };
     }
 
     /// <summary>Releases the reply's memory after the encoding, as the transport does.</summary>
