@@ -18,6 +18,7 @@ internal sealed class SlotMapBalanceTests
 
     [Test]
     [Category("Slow")]
+    [Category("Untimed")]
     public void Build_OneNodeMore_MovesLittleMoreThanItsShare([Values(3, 5, 10, 30, 100)] int count, [Values] NodeSets.Kind kind)
     {
         var joins = Enumerable.Range(0, NodeSets.SetCount).Select(set => Join(NodeSets.Build(kind, set, count + 1))).ToList();

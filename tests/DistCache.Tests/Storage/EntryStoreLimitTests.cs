@@ -32,6 +32,7 @@ internal sealed partial class EntryStoreLimitTests
 
     [TestCaseSource(nameof(BudgetsWithinBounds))]
     [Category("Slow")]
+    [Category("Untimed")]
     public void Budget_WithinBounds_HoldsEntriesOfEverySizeInTurn(long budget, Eviction eviction)
     {
         using var tier = new EntryStore(budget, eviction, _time);
@@ -149,6 +150,7 @@ internal sealed partial class EntryStoreLimitTests
 
     [Test]
     [Category("Slow")]
+    [Category("Untimed")]
     public void Value_OfTheLargestSize_LivesInTheSameBudget()
     {
         const int largest = 64 << 20;
@@ -194,6 +196,7 @@ internal sealed partial class EntryStoreLimitTests
     /// </summary>
     [Test]
     [Category("Slow")]
+    [Category("Untimed")]
     public void Workload_WhoseSizesChangeCompletely_DoesNotStarve([Values(Eviction.Lru, Eviction.Lfu)] Eviction eviction)
     {
         const long budget = 8 << 20;

@@ -10,6 +10,7 @@ namespace DistCache.Tests.Storage;
 [TestFixture(Eviction.Lru)]
 [TestFixture(Eviction.Lfu)]
 [Category("Slow")]
+[Category("Untimed")]
 internal sealed class HotEntryTests(Eviction eviction)
 {
     private const int Counters = 4;

@@ -8,6 +8,7 @@ namespace DistCache.Tests.Storage;
 [TestFixture(Eviction.Lru)]
 [TestFixture(Eviction.Lfu)]
 [Category("Slow")]
+[Category("Untimed")]
 internal sealed class ProtectedRoomTests(Eviction eviction)
 {
     private const int Budget = 4 << 20;
