@@ -31,6 +31,9 @@ internal sealed class Lookup<T>(
 
     private readonly HybridStore _store = scope.Store;
 
+    /// <summary>The flight that ran when this call began, and its reads until then. These may miss a removal.</summary>
+    private (Flight? Flight, int Reads) _earlier;
+
     private FactoryRequest<T> Request => field ??= new FactoryRequest<T>(scope, key, entryKey, serializer, scope.Encode(tags), settings);
 
     public async ValueTask<T> RunAsync(CancellationToken cancellationToken)
@@ -54,6 +57,7 @@ internal sealed class Lookup<T>(
             cancellationToken.ThrowIfCancellationRequested();
             var running = scope.Flights.FindOpen(key, settings.Flags);
             var claim = running?.ClaimNumber ?? 0;
+            _earlier = (running, running?.Reads ?? 0);
             var before = scope.Objects.Peek(key);
             var kept = settings.ReadsLocally ? before as KeptObject<T> : null;
             var reads = settings.ReadsCluster || settings.StoresResult || kept is { IsLocalOnly: false };
@@ -254,7 +258,7 @@ internal sealed class Lookup<T>(
             made = null;
         }
 
-        if (made is null)
+        if (made is null || (flight == _earlier.Flight && made.FoundByRead <= _earlier.Reads))
         {
             flight.Close();
             return default;

@@ -21,6 +21,11 @@ public sealed class TierSwarm
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Application_WithObjectsOnDisk_KeepsThePromises(SeedBatch batch) => Seeds.Run(batch, "tier-application");
 
+    /// <summary>With these seeds a caller joins a flight whose read of the large object began before the object was removed.</summary>
+    [Test]
+    public void Object_ThatIsRemovedDuringASlowRead_IsNotGivenToLaterCallers([Values(21_002, 21_007)] int seed) =>
+        SwarmCatalog.Named("tier-application").Run(seed, new Tally());
+
     /// <summary>In these runs, small writes pile up at a paused owner. They reach it by another route than large writes.</summary>
     [Test]
     [Category("Extended")]

@@ -16,6 +16,7 @@ internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFla
     private readonly Lock _lock = new();
     private ulong _claim;
     private ulong _startedAt;
+    private int _reads;
     private volatile bool _isClosed;
     private volatile bool _isOverwritten;
 
@@ -45,6 +46,12 @@ internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFla
     public bool IsOutdated =>
         _isOverwritten
         || (Volatile.Read(ref _startedAt) is not 0 and var startedAt && Scope.Store.IsRemoved(startedAt, tags.Span, Scope.Everything));
+
+    /// <summary>How many reads the flight has begun while it waited for another node's factory.</summary>
+    public int Reads => Volatile.Read(ref _reads);
+
+    /// <summary>Returns the number of the read that begins now.</summary>
+    public int BeginRead() => Interlocked.Increment(ref _reads);
 
     /// <summary>Later callers do not join this flight.</summary>
     public void Close() => _isClosed = true;
@@ -183,4 +190,5 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
 /// <param name="Value">The object.</param>
 /// <param name="Serialized">The entry from which each further caller gets its own object; null if there is none.</param>
 /// <param name="IsRefused">Serializing would lose data, which the loss policy forbids, so each further caller runs its own factory.</param>
-internal sealed record Made<T>(T Value, HybridEntry? Serialized, bool IsRefused = false);
+/// <param name="FoundByRead">The number of the read that has found the object; null if the factory has run.</param>
+internal sealed record Made<T>(T Value, HybridEntry? Serialized, bool IsRefused = false, int? FoundByRead = null);

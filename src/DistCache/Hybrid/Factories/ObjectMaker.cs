@@ -63,7 +63,7 @@ internal sealed class ObjectMaker<T>(
                 }
             }
 
-            var before = _scope.Objects.Peek(request.Key);
+            var (before, read) = (_scope.Objects.Peek(request.Key), flight.BeginRead());
             (isKnown, held) = await _store.TryReadAsync(request.EntryKey, abandoned).ConfigureAwait(false);
             if (readsCluster && held is { } found && _scope.IsFresh(found) && request.TryRead(found, out var value))
             {
@@ -72,7 +72,7 @@ internal sealed class ObjectMaker<T>(
                     _scope.Objects.KeepRead(request.Key, value, found, request.Settings.LocalLifetime, trustMilliseconds: 0, before);
                 }
 
-                return new Made<T>(value, found);
+                return new Made<T>(value, found, FoundByRead: read);
             }
         }
 
