@@ -27,7 +27,7 @@ internal sealed class CacheEngine : IDisposable
         var departed = new DepartedMembers(time, replication.TombstoneLifetime, seams.MayHavePeers);
         var absent = new AbsentMembers(time);
         var silent = new SilentOwners(absent, seams.Clock, time);
-        var routing = new RoutingManager(seams.Self, departed, absent, silent, replication.ReplicaCount, logger);
+        var routing = new RoutingManager(seams.Self, departed, absent, silent, new(seams.Clock), replication.ReplicaCount, logger);
         Membership = new MembershipLink(routing, seams.Time);
         var peerClient = new PeerClient(seams.Transport, time, replication.Timeouts, Membership.ExchangeAsync);
         var pauseDetector = new PauseDetector(routing, departed, time, seams.ActivityTime, replication.Timeouts, tasks);
@@ -45,7 +45,7 @@ internal sealed class CacheEngine : IDisposable
         var (lockWaiters, lockQueues) = LockPart.CreateQueues(Context);
         Data = new DataPath(Context, options.Near, Memory, lockQueues);
         Locks = new LockPart(Context, seams, Data, lockWaiters, options.HasMajorityLocks);
-        Repair = new RepairPart(Context, Data, Membership);
+        Repair = new RepairPart(Context, Data, Membership, seams.ReadinessWait);
         Restart = new RestartPart(Context, seams, options, Data.Cleaner);
         Messaging = new MessagingPart(Context, Data, Repair.AbsenceProbe);
         Lifecycle = new EngineLifecycle(Context, options, seams, Membership, Data, Locks, Repair, Restart, Messaging);

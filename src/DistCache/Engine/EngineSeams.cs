@@ -45,6 +45,9 @@ internal sealed record EngineSeams(
     /// <summary>Whether an address belongs to the machine of this node, so that no partition can hide a process there.</summary>
     public Func<PeerAddress, bool> IsOnThisMachine { get; init; } = static _ => false;
 
+    /// <summary>How long the platform lets a new server wait for its entries before it is ready; zero for no wait.</summary>
+    public TimeSpan ReadinessWait { get; init; }
+
     /// <summary>Where entries are saved; null if they are not.</summary>
     public IDisk? Disk { get; init; }
 

@@ -74,6 +74,20 @@ internal sealed class SlotSet : IEnumerable<Slot>
         }
     }
 
+    public SlotSet Intersect(SlotSet other)
+    {
+        var common = Copy();
+        common.IntersectWith(other);
+        return common;
+    }
+
+    public SlotSet Except(SlotSet other)
+    {
+        var rest = Copy();
+        rest.ExceptWith(other);
+        return rest;
+    }
+
     public SlotSet Copy()
     {
         var copy = new SlotSet();

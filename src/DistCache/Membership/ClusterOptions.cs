@@ -99,10 +99,17 @@ public sealed class ClusterOptions
     public SecurityStage? Encryption { get; set; }
 
     /// <summary>
-    /// Whether the health check <c>distcache-ready</c> is added, with the tag <c>ready</c>. It fails while this node cannot serve, or while
-    /// its seeds refuse it. Default: the value of <c>Strict</c>.
+    /// Whether the health check <c>distcache-ready</c> is added, with the tag <c>ready</c>. It fails while this node cannot serve, while
+    /// its seeds refuse it, and during <see cref="ReadinessWait"/>. Default: the value of <c>Strict</c>.
     /// </summary>
     public bool? ReadinessCheck { get; set; }
+
+    /// <summary>
+    /// The longest time for which the readiness check of a new server waits until the entries have moved, so that a rolling update loses
+    /// none. 0 to 2 hours; 0 turns the wait off. Default: 4 minutes in Kubernetes, which sets the environment variable
+    /// <c>KUBERNETES_SERVICE_HOST</c>. Elsewhere it is 20 s, because Amazon ECS and Docker Swarm end a task whose probe keeps failing.
+    /// </summary>
+    public TimeSpan? ReadinessWait { get; set; }
 
     /// <summary>Encryption and certificates between nodes. TLS is off until a certificate is set.</summary>
     public TlsOptions Tls { get; } = new();

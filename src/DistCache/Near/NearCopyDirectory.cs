@@ -33,6 +33,7 @@ internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement ag
     private readonly HybridClock _clock = context.Clock;
     private readonly TimeProvider _time = context.Time;
     private readonly Timeouts _timeouts = context.Replication.Timeouts;
+    private readonly LateOwners _lateOwners = new(context, agreement);
     private readonly Lock _lock = new();
     private readonly Holder?[] _holders = new Holder?[MaximumHolders];
 
@@ -131,7 +132,14 @@ internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement ag
     /// <param name="slot">Its slot.</param>
     /// <param name="isLeading">This node coordinates the write, possibly in place of a silent primary.</param>
     /// <param name="writer">The writer and its version, if it invalidates its own near copy: see <see cref="NearCopyWrite"/>.</param>
-    public Task DropAsync(ReadOnlySpan<byte> key, Slot slot, bool isLeading, (NodeIdentity, EntryVersion)? writer = null)
+    /// <param name="isRepair">The entry comes from an import or a repair, so it is no new write.</param>
+    public Task DropAsync(
+        ReadOnlySpan<byte> key,
+        Slot slot,
+        bool isLeading,
+        (NodeIdentity, EntryVersion)? writer = null,
+        bool isRepair = false
+    )
     {
         // No node has a near copy of such an entry. A drop would only hit other keys with the same hash.
         if (KeySpaces.Has(key, KeyTraits.AtomicOnly))
@@ -152,6 +160,13 @@ internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement ag
             position == 0 ? recall.AnnounceAsync()
             : isLeading ? recall.SkipAsync(routing, routing[routing.SlotMap.Owners(slot)[0]])
             : Task.CompletedTask;
+
+        // A slot stays pending for as long as a member uses another slot map.
+        if ((position == 0 || isLeading) && !isRepair && routing.Import.IsPending(slot))
+        {
+            return Task.WhenAll(dropped, recalled, _lateOwners.UpdateAsync(key, slot, routing));
+        }
+
         return recalled.IsCompleted ? dropped : Task.WhenAll(dropped, recalled);
     }
 

@@ -32,6 +32,15 @@ internal sealed class SlotMapAgreement(PeerClient peerClient)
         }
     }
 
+    /// <summary>The hash of the member's slot map; null if it has announced none.</summary>
+    public ulong? AnnouncedBy(NodeIdentity member)
+    {
+        lock (_lock)
+        {
+            return _announced.TryGetValue(member, out var last) ? last.SlotMapHash : null;
+        }
+    }
+
     public void Forget(NodeIdentity member)
     {
         lock (_lock)

@@ -68,4 +68,10 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node leads commits that only check their keys, and its Redis port keeps the lock of a slot in that slot.</summary>
     GuardedCommits = 1_048_576,
+
+    /// <summary>
+    /// The node imports sole copies first, sends the entries that a <see cref="TransferRequest"/> selects, and answers a
+    /// <see cref="MovesRequest"/>.
+    /// </summary>
+    SelectiveTransfers = 2_097_152,
 }

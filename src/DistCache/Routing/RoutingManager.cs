@@ -17,6 +17,7 @@ internal sealed class RoutingManager(
     DepartedMembers departed,
     AbsentMembers absent,
     SilentOwners silent,
+    SlotMapHistory history,
     int replicaCount,
     ILogger logger
 )
@@ -42,6 +43,8 @@ internal sealed class RoutingManager(
 
     /// <summary>The slots whose owners have all gone silent.</summary>
     public SilentOwners Silent => silent;
+
+    public SlotMapHistory History => history;
 
     /// <summary>The saved files that may still be loaded.</summary>
     public AwaitedFiles Files { get; } = new();
@@ -193,6 +196,11 @@ internal sealed class RoutingManager(
         if (Invariants.AreChecked)
         {
             RoutingInvariants.AssertSuccession(old, routing);
+        }
+
+        if (old.SlotMap != routing.SlotMap && !routing.IsClient)
+        {
+            history.Add(old.SlotMap);
         }
 
         _current = routing;

@@ -53,6 +53,15 @@ internal sealed class SlotImportState
         }
     }
 
+    /// <summary>The slots that remain to import from a member; null if it is no source.</summary>
+    public SlotSet? RemainingAt(NodeName name)
+    {
+        lock (_lock)
+        {
+            return Array.Find(_sources, source => source.Member.Name == name).Remaining?.Copy();
+        }
+    }
+
     /// <summary>The members that may still have entries of a pending slot.</summary>
     public IReadOnlyList<PeerAddress> HoldersOf(Slot slot)
     {

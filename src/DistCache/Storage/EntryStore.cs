@@ -223,10 +223,11 @@ internal sealed class EntryStore : IDisposable
         in ReadOnlySequence<byte> value,
         in ReplaceCondition condition,
         out EntryVersion held,
-        Admission admission = Admission.New
+        Admission admission = Admission.New,
+        EntryAge? age = null
     )
     {
-        var outcome = Store(key, info, value, condition, admission, out held, out var isEvicted);
+        var outcome = Store(key, info, value, condition, admission, out held, out var isEvicted, age);
         if (outcome == ApplyOutcome.Applied && !isEvicted)
         {
             Journal?.Stored(key, info, value);
@@ -314,7 +315,8 @@ internal sealed class EntryStore : IDisposable
         in ReplaceCondition condition,
         Admission admission,
         out EntryVersion held,
-        out bool isEvicted
+        out bool isEvicted,
+        EntryAge? age = null
     )
     {
         isEvicted = false;
@@ -324,7 +326,7 @@ internal sealed class EntryStore : IDisposable
         }
 
         var state = GetOrCreateMemory();
-        var write = new EntryWrite(state.Hash.Compute(key), key, info, value, condition);
+        var write = new EntryWrite(state.Hash.Compute(key), key, info, value, condition) { Age = age };
         var outcome = _writer!.Apply(ref write, admission);
         (held, isEvicted) = (write.Held, write.IsEvicted);
         Invariants.Assert(write.Head == 0, "A writer keeps no pages of a large entry.");
@@ -389,6 +391,16 @@ internal sealed class EntryStore : IDisposable
     /// <summary>The version of the key's value or tombstone; default if there is none. This is no use of the entry.</summary>
     public EntryVersion VersionOf(ReadOnlySpan<byte> key) =>
         Read(key, [], renew: false, out var info, out _) == LookupOutcome.Miss ? default : info.Version;
+
+    /// <summary>The age with which the key's entry moves to another node; null if there is no entry.</summary>
+    public EntryAge? AgeOf(ReadOnlySpan<byte> key) =>
+        TryGetMemory(out var state) && state.Hash.Compute(key) is var keyHash ? state.ShardOf(keyHash).AgeOf(keyHash, key) : null;
+
+    /// <inheritdoc cref="ProtectionRules.IsUrgent"/>
+    public bool IsUrgent(ReadOnlySpan<byte> key, EntryInfo info) => _protection.IsUrgent(key, info);
+
+    /// <summary>The number of values and tombstones in these slots.</summary>
+    public long CountIn(SlotSet slots) => _state is { } state ? slots.Sum(slot => (long)state.SlotCounts[slot.Number]) : 0;
 
     /// <summary>Begins to restore the order in which entries are evicted. Call it before the entries are restored.</summary>
     public RecencyRestorer RestoreRecency() => new(GetOrCreateMemory());
@@ -540,7 +552,7 @@ internal sealed class EntryStore : IDisposable
                     Eviction,
                     _tuning,
                     _tombstoneLifetime,
-                    Now,
+                    _time,
                     () => Journal,
                     _protection,
                     _tierSettings is not null

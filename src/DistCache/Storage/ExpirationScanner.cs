@@ -143,6 +143,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
             {
                 // Write the tombstones of entries that were evicted to give memory to other shards.
                 shard.Store.Departures.LeaveTombstones(now);
+                shard.Store.Ages.Trim();
             }
 
             shard.Compact();

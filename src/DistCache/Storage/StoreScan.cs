@@ -39,10 +39,10 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
         {
             uint pinned;
             EntryInfo info;
-            Recency? recency;
+            StoredValue value;
             using (shardLock.Change())
             {
-                if (visitor.WantsRecency)
+                if (visitor.WantsRecency || visitor.WantsAge)
                 {
                     store.SettleUses();
                 }
@@ -52,10 +52,10 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
                     return false;
                 }
 
-                recency = pinned != 0 && visitor.WantsRecency ? store.RecencyOf(pinned) : null;
+                value = pinned != 0 ? ValueLocked(pinned, visitor) : default;
             }
 
-            if (pinned != 0 && !ShowPinned(pinned, info, recency, visitor))
+            if (pinned != 0 && !ShowPinned(pinned, info, value, visitor))
             {
                 return false;
             }
@@ -92,7 +92,7 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
     private bool ShowBucketsLocked(SlotSet slots, ref ulong position, IScanVisitor visitor, long now, out uint pinned, out EntryInfo info)
     {
         (pinned, info) = (0, default);
-        var (shownBytes, wantsRecency) = (0, visitor.WantsRecency);
+        var shownBytes = 0;
         for (var i = 0; i < Batch && position >> RankBits < store.Index.EndPosition; i++)
         {
             var next = FindInBucketLocked(slots, position, now);
@@ -113,7 +113,7 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
                     return true;
                 }
 
-                var value = new StoredValue(memory, handle) { Recency = wantsRecency ? store.RecencyOf(handle) : null };
+                var value = ValueLocked(handle, visitor);
                 if (!visitor.Visit(store.Index.KeyOf(handle), info, value))
                 {
                     return false;
@@ -169,11 +169,18 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
         return next;
     }
 
-    private bool ShowPinned(uint handle, in EntryInfo info, Recency? recency, IScanVisitor visitor)
+    private StoredValue ValueLocked(uint handle, IScanVisitor visitor) =>
+        new(memory, handle)
+        {
+            Recency = visitor.WantsRecency ? store.RecencyOf(handle) : null,
+            Age = visitor.WantsAge ? store.Ages.Of(handle) : null,
+        };
+
+    private bool ShowPinned(uint handle, in EntryInfo info, StoredValue value, IScanVisitor visitor)
     {
         try
         {
-            return visitor.Visit(store.Index.KeyOf(handle), info, new StoredValue(memory, handle) { Recency = recency });
+            return visitor.Visit(store.Index.KeyOf(handle), info, value);
         }
         finally
         {

@@ -12,7 +12,7 @@ internal readonly record struct StoreTestOptions(int Shards = 0, ulong? HashSeed
 /// <summary>The state that all shards of a store share. Created at the first write.</summary>
 internal sealed class StoreState : IDisposable
 {
-    /// <summary>Tombstones take at most one tenth of the budget.</summary>
+    /// <summary>Tombstones take at most one tenth of a budget that values need.</summary>
     public const int TombstoneShare = 10;
 
     /// <summary>With the shard's number, a cursor has 46 bits. A scan of the whole cluster needs the other bits of its cursor.</summary>
@@ -30,7 +30,7 @@ internal sealed class StoreState : IDisposable
     /// <summary>
     /// The estimated size of a shard's objects on the managed heap: mostly nine lists and four numbers for each size class.
     /// </summary>
-    private const int ShardBytes = 13 << 10;
+    private const int ShardBytes = 14 << 10;
 
     /// <summary>Protected values never keep the last eighth of the pages from other entries.</summary>
     private const int PartForUnprotected = 8;
@@ -67,13 +67,13 @@ internal sealed class StoreState : IDisposable
         Eviction eviction,
         StoreTestOptions tuning,
         long tombstoneLifetime,
-        long now,
+        TimeProvider time,
         Func<IEntryJournal?>? journal = null,
         ProtectionRules protection = default,
         bool hasDiskTier = false
     )
     {
-        (_ranAt, _journal) = (now, journal);
+        (Time, _ranAt, _journal) = (time, time.GetUtcNow().ToUnixTimeMilliseconds(), journal);
         SizeLimit = sizeLimit;
         TombstoneLifetime = tombstoneLifetime;
         _confirmed = new uint[tombstoneLifetime > 0 ? Slot.Count : 0];
@@ -113,6 +113,8 @@ internal sealed class StoreState : IDisposable
     }
 
     public long SizeLimit { get; }
+
+    public TimeProvider Time { get; }
 
     /// <summary>Null if the store keeps no tombstones.</summary>
     public ForgottenVersions? Forgotten { get; }

@@ -9,6 +9,9 @@ internal readonly ref struct StoredValue(PageMemory memory, uint handle)
     /// <summary>Null unless the visitor wants it and the value can be evicted.</summary>
     public Recency? Recency { get; init; }
 
+    /// <summary>Null unless the visitor wants it.</summary>
+    public EntryAge? Age { get; init; }
+
     /// <summary>The value cannot be copied from here. Pass the key to <see cref="EntryLoading.LoadEachAsync"/> after the scan.</summary>
     public bool IsOnDisk => memory.Header(handle).Shape.IsOnDisk;
 

@@ -16,7 +16,6 @@ internal sealed class Excuse
     );
     public static readonly Excuse HoldersAway = new(OlderValue, "All nodes with the last write are paused or cut off");
     public static readonly Excuse OwnerDied = new(OlderValue, "An owner has died, and the nodes do not all know that yet.");
-    public static readonly Excuse LateSlotMap = new(OlderValue, "A node changes its slot map later than the writing node");
     public static readonly Excuse OlderCopySurvived = new(OlderValue, "All nodes that had the last write have crashed");
     public static readonly Excuse StartedApart = new(OlderValue, "A node started during a partition.");
     public static readonly Excuse WrongClocks = new(

@@ -51,7 +51,7 @@ internal sealed class JudgedRead
         [
             .. cluster
                 .Nodes.Where(static node => node.IsRunning && !node.IsClient)
-                .Select(node => (node.Life, RoutingOf(node).RoleOf(_slot), needsCopies ? CacheOf(node).Held(key) : null)),
+                .Select(node => (node.Life, RoleOf(node), needsCopies ? CacheOf(node).Held(key) : null)),
         ];
         _isSourceSilent =
             !CompleteOwners.Any(static owner => !owner.IsPaused)
@@ -83,7 +83,6 @@ internal sealed class JudgedRead
         : write.MayBeUnsaved ? Excuse.Unsaved
         : _expectsFaults && ExcuseByFaults(write, isMiss) is { } excuse ? excuse
         : _hasDeadOwner && _doSlotMapsDiffer && Start - write.End <= NewsOfDeath ? Excuse.OwnerDied
-        : (_expectsFaults || _cluster.HasSlowChanges) && HasGoneToNewOwners(write) ? Excuse.LateSlotMap
         : Start - write.End < _cluster.Staleness ? Excuse.WrittenInTrouble
         : isMiss && _cluster.IsAged && IsEvicted(write) ? Excuse.Evicted
         : isMiss && HasDisk(Hindrance.FaultyDisk, _owners.Union(write.Owners), write.Start - DiskRetry) ? Excuse.DiskFails
@@ -107,6 +106,10 @@ internal sealed class JudgedRead
 
     private static RoutingSnapshot RoutingOf(SimulatedNode node) => CacheOf(node).Engine.Context.Routing.Current;
 
+    /// <summary>A node that is still joining has only itself in its slot map, but answers for no slot.</summary>
+    private SlotRole RoleOf(SimulatedNode node) =>
+        CacheOf(node).Engine.Lifecycle.State.IsOpen ? RoutingOf(node).RoleOf(_slot) : SlotRole.NonOwner;
+
     private void LookAtRouting()
     {
         var routing = _process.Engine.Context.Routing.Current;
@@ -122,9 +125,6 @@ internal sealed class JudgedRead
                 !server.Life.IsOver && server.Copy is { } copy && !(isMiss && copy.Value is null) && _cluster.History.Covers(copy, write)
             )
             .Select(static server => server.Life.Node);
-
-    /// <summary>Whether the write has reached none of the reader's owners, because its own owners use another slot map.</summary>
-    private bool HasGoneToNewOwners(Write write) => _doSlotMapsDiffer && Start - write.End < Recovery && !_owners.Overlaps(write.Owners);
 
     private Excuse? ExcuseByFaults(Write write, bool isMiss)
     {
@@ -179,10 +179,12 @@ internal sealed class JudgedRead
         var needed = _cluster.Options.ReadFrom == ReadFrom.Majority ? (_owners.Count / 2) + 1 : 1;
         SimulatedNode[] answering = [.. _owners.Where(owner => !IsSilent(owner))];
         return answering.Length < needed || IsSilent(_reader) ? Excuse.NoOwnerAnswers
-            : answering.Intersect(CompleteOwners).Count() < needed && _cluster.Servers.Any(IsSilent) ? Excuse.SourceStalls
+            : answering.Intersect(CompleteOwners).Count(StillOwns) < needed && _cluster.Servers.Any(IsSilent) ? Excuse.SourceStalls
             : answering.SequenceEqual([_reader]) && _owners.Count > 1 && MayLackLease() ? Excuse.NoLease
             : mayBeAbsent && answering.Length < _owners.Count ? Excuse.UnprovedMiss
             : null;
+
+        bool StillOwns(SimulatedNode owner) => RoleOf(owner) != SlotRole.NonOwner;
 
         bool MayLackLease() =>
             _cluster.Servers.Any(HasSuspendedReader)

@@ -4,23 +4,24 @@ namespace DistCache.Simulation.Replication;
 [Category("Slow")]
 public sealed class BlueGreenScenarios
 {
+    private const int DistantBytesPerSecond = 100_000;
+
     /// <summary>Over these links the hand-over of nearly full nodes takes longer than 10 s at full speed.</summary>
     private static readonly Link DistantLink = new(TimeSpan.FromMilliseconds(170), TimeSpan.FromMilliseconds(170));
 
     /// <summary>A round trip takes 20 ms.</summary>
     private static readonly Link NearLink = new(TimeSpan.FromMilliseconds(10), TimeSpan.FromMilliseconds(10));
 
-    /// <summary>Nine imports have 25 round trips each. If they paused after each batch they could use at most half of them.</summary>
+    /// <summary>The old nodes have 25 round trips for nine megabytes.</summary>
     [Test]
     public void HandOver_WhileCallersRead_RunsAtFullSpeed()
     {
         using var deployment = NearlyFull(NearLink);
-        var (cluster, batches) = (deployment.Cluster, 0);
-        cluster.StartLoad();
-        cluster.Members.Network.Sent = (_, message) => batches += message is StampedRequest { Request: Protocol.TransferRequest } ? 1 : 0;
+        deployment.Cluster.StartLoad();
         Array.ForEach(deployment.OldNodes, static node => node.Leave());
-        cluster.Simulation.Run(TimeSpan.FromMilliseconds(500));
-        Assert.That(batches, Is.GreaterThan(9 * 25 / 2));
+        deployment.Cluster.Simulation.Run(TimeSpan.FromMilliseconds(500));
+        Array.ForEach(deployment.OldNodes, static node => node.Crash());
+        Assert.That(deployment.CountLost(), Is.Zero);
     }
 
     [Test]
@@ -126,6 +127,7 @@ public sealed class BlueGreenScenarios
         deployment.Fill(share: 0.75);
         deployment.StartNewNodes(3);
         deployment.Cluster.Members.Network.Default = link;
+        deployment.Cluster.Members.Network.BytesPerSecond = link == DistantLink ? DistantBytesPerSecond : null;
         Array.ForEach(deployment.OldNodes, node => configure?.Invoke(CacheCluster.CacheOf(node)));
         return deployment;
     }

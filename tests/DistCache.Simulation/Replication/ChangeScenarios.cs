@@ -19,8 +19,8 @@ public sealed class ChangeScenarios
 
     /// <summary>It rests for the sake of those who read: where nobody does, on neither side, it takes its time for nothing.</summary>
     [Test]
-    public void Transfer_WhereNobodyReads_EndsSooner() =>
-        Assert.That(TimeToRestore(isRead: false), Is.LessThan(0.75 * TimeToRestore(isRead: true)));
+    public void Transfer_WhileCallersRead_DoesNotRestForItsRoundTrips() =>
+        Assert.That(TimeToRestore(isRead: true), Is.LessThan(1.25 * TimeToRestore(isRead: false)));
 
     [Test]
     public void Join_From1To8_UnderLoad()

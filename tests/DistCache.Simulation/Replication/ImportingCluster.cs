@@ -68,6 +68,8 @@ internal sealed class ImportingCluster : IDisposable
     /// <summary>Runs a call whose request reaches the old instance just after that instance has handed the key's entry off.</summary>
     public T OvertakeByHandoff<T>(SimulatedNode caller, string key, Func<Task<T>> call)
     {
+        // The hand-off sends entries only after the import has failed.
+        Simulation.Run(Cluster.Options.Timeouts.Transfer);
         var isRoundBegun = false;
         Simulation.Network.Loses = static message => message is StampedRequest { Request: TransferRequest };
         Simulation.Network.Sent = (from, message) =>

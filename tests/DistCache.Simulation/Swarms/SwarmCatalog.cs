@@ -4,6 +4,7 @@ using DistCache.Simulation.Commits;
 using DistCache.Simulation.Deployments;
 using DistCache.Simulation.Locks;
 using DistCache.Simulation.Membership;
+using DistCache.Simulation.Moves;
 using DistCache.Simulation.Persistence;
 using DistCache.Simulation.RateLimiting;
 using DistCache.Simulation.Replication;
@@ -40,6 +41,7 @@ internal static class SwarmCatalog
         ),
         new("churn", ChurnSwarm.Run, 6, 40, Goal.Import | Goal.ReplicaRead | Goal.AgedCluster, Conditions.DriftForReads),
         new("blue-green", BlueGreenSwarm.Run, 4, 16, Goal.Import, Conditions.DriftForReads),
+        new("rolling-update", RollingUpdateSwarm.Run, 3, 16, Goal.Import, Conditions.DriftForReads),
         new("overflow", OverflowSwarm.Run, 3, 12, Goal.Eviction | Goal.DroppedTombstone),
         new("full-cache", FullCacheSwarm.RunSeed, 2, 8, Goal.Eviction),
         new("counter", CounterSwarm.Run, 8, 40, Goal.AtomicOperation | Goal.Import | Goal.LateWrite),

@@ -8,8 +8,8 @@ internal static partial class Log
     [LoggerMessage(
         400,
         LogLevel.Warning,
-        "{Count} tombstones were dropped early, because they took more than a tenth ({Bytes} bytes) of the memory budget. "
-            + "A node that was away loses the entries that may be outdated. Raise Memory.SizeLimit."
+        "{Count} tombstones were dropped early, because they took more than a tenth ({Bytes} bytes) of the memory budget, "
+            + "and little memory is free. A node that was away loses the entries that may be outdated. Raise Memory.SizeLimit."
     )]
     public static partial void TombstonesDropped(ILogger logger, long count, long bytes);
 

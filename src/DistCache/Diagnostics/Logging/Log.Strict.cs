@@ -41,4 +41,27 @@ internal static partial class Log
 
     [LoggerMessage(138, LogLevel.Warning, "This instance shares no entry, lock or limit with others. {Reason}")]
     public static partial void ListensOnOtherFamily(ILogger logger, string reason);
+
+    [LoggerMessage(
+        144,
+        LogLevel.Warning,
+        "This instance is ready now although entries are still moving, because Cluster.ReadinessWait ({Seconds} s) is over. {Remaining} "
+            + "A deployment that goes on can lose entries. Raise Cluster.ReadinessWait, and the platform's time for a new instance."
+    )]
+    public static partial void ReadinessWaitOver(ILogger logger, double seconds, string remaining);
+
+    [LoggerMessage(
+        145,
+        LogLevel.Warning,
+        "This instance is ready now, because no entry has moved for {Seconds} s. {Remaining} "
+            + "A deployment that goes on can lose entries. Check that all servers respond and have room."
+    )]
+    public static partial void ReadinessWaitStalled(ILogger logger, double seconds, string remaining);
+
+    [LoggerMessage(
+        146,
+        LogLevel.Warning,
+        "Cluster.ReadinessWait has no effect, because this node has no readiness check. Set Cluster.ReadinessCheck to true, or remove it."
+    )]
+    public static partial void ReadinessWaitUnused(ILogger logger);
 }

@@ -12,7 +12,7 @@ namespace DistCache.Engine;
 /// <see cref="SlotHandoff"/> and <see cref="SlotRebalancer"/> move the entries. Two stops of one host may wait at once: they share
 /// only the time of the last progress, and write the same values.
 /// </summary>
-internal sealed class HandOver(NodeContext context, SlotHandoff handoff, SlotRebalancer rebalancer, ClusterOptions options)
+internal sealed class HandOver(NodeContext context, SlotHandoff handoff, TransferResponder transfers, ClusterOptions options)
 {
     /// <summary>Ends a hand-over that no host limits, even if it still makes progress. It is the largest valid LeaveTimeout.</summary>
     private static readonly TimeSpan Longest = TimeSpan.FromMinutes(10);
@@ -24,6 +24,7 @@ internal sealed class HandOver(NodeContext context, SlotHandoff handoff, SlotReb
     private static readonly TimeSpan LongestCount = TimeSpan.FromSeconds(1);
 
     private readonly long _startedAt = context.SystemTime.GetTimestamp();
+    private readonly long _refusedBefore = handoff.Refused;
 
     /// <summary>The members that were not leaving when the hand-over began.</summary>
     private HashSet<NodeIdentity> _staying = [];
@@ -75,6 +76,7 @@ internal sealed class HandOver(NodeContext context, SlotHandoff handoff, SlotReb
                 ? await handoff.SoleCopies.CountAsync(limit / 4 < LongestCount ? limit / 4 : LongestCount).ConfigureAwait(false)
                 : context.Store.Statistics.Entries;
         LogStop(routing, diskLog, areAllElsewhere: entries == 0);
+        entries += handoff.Refused - _refusedBefore;
         if (!_hasPeers || entries == 0)
         {
             return;
@@ -101,7 +103,10 @@ internal sealed class HandOver(NodeContext context, SlotHandoff handoff, SlotReb
             return Elapsed < timeout;
         }
 
-        if (handoff.Released + handoff.SoleCopies.Progress + rebalancer.Served is var progress && progress != _progress)
+        if (
+            handoff.Released + handoff.SoleCopies.Progress + transfers.Served is var progress
+            && (progress != _progress || handoff.AreOwnersFetching)
+        )
         {
             (_progress, _progressAt) = (progress, context.SystemTime.GetTimestamp());
         }

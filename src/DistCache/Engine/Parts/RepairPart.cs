@@ -1,3 +1,4 @@
+using DistCache.Entries;
 using DistCache.Guarding;
 using DistCache.Near;
 using DistCache.Protocol;
@@ -20,8 +21,11 @@ internal sealed class RepairPart
     private readonly StaleServerWatch _staleServers;
     private readonly ClockCorrection _clockCorrection;
     private readonly SlotRebalancer _rebalancer;
+    private readonly SlotFetcher _fetcher;
+    private readonly TransferResponder _transfers;
+    private readonly Vacancies _vacancies;
 
-    public RepairPart(NodeContext context, DataPath data, MembershipLink membership)
+    public RepairPart(NodeContext context, DataPath data, MembershipLink membership, TimeSpan readinessWait)
     {
         _context = context;
         _copies = data.Copies;
@@ -30,7 +34,9 @@ internal sealed class RepairPart
         AbsenceProbe = new AbsenceProbe(context);
         _silentOwnerSurvey = new SilentOwnerSurvey(context, _copies.SlotSync);
         AntiEntropy = new AntiEntropy(context, _copies.SlotSync, _copies.Hints, _copies.Lagging, _copies.Stable);
-        _rebalancer = new SlotRebalancer(context, data.ReplicaWrites, _copies.SlotSync, _copies.Lagging, _copies.Outdated);
+        _fetcher = new SlotFetcher(context, data.ReplicaWrites, _copies.SlotSync, _copies.Outdated);
+        _rebalancer = new SlotRebalancer(context, _fetcher, _copies.SlotSync, _copies.Lagging);
+        _transfers = new TransferResponder(context, _copies.Outdated);
         _outdatedRemover = new OutdatedCopyRemover(context, _copies.Lagging, _copies.Outdated, _copies.SlotSync);
         var soleCopies = new SoleCopies(context, _copies.SlotSync);
         Handoff = new SlotHandoff(context, _copies.SlotSync, _copies.Outdated, soleCopies, _copies.Stable);
@@ -38,7 +44,11 @@ internal sealed class RepairPart
         _staleServers = new StaleServerWatch(context);
         _clockCorrection = new ClockCorrection(context, _splitBrain, () => membership.IsRejected);
         ShutdownCheck = new SafeShutdownCheck(context, _copies.Hints, Handoff);
+        _vacancies = new Vacancies(context.SystemTime);
+        Readiness = new ReadinessWait(context, readinessWait, ReadMoves);
     }
+
+    public ReadinessWait Readiness { get; }
 
     public AbsenceProbe AbsenceProbe { get; }
 
@@ -60,7 +70,12 @@ internal sealed class RepairPart
             guards.WarmStartIsFinished,
             guards.DataIsValid
         );
-        router.Add<CompareRequest>((_, compare) => _copies.SlotSync.Handle(compare), guards.SenderIsNotStale, guards.WarmStartIsFinished);
+        router.Add<CompareRequest>(
+            (from, compare) => _copies.SlotSync.Handle(compare) with { Fetching = _rebalancer.FetchingFrom(from.Name) },
+            guards.SenderIsNotStale,
+            guards.WarmStartIsFinished
+        );
+        router.Add<MovesRequest>((from, moves) => AnswerMoves(_senders.Of(from), moves, guards));
         router.Add<DigestRequest>((_, digest) => _copies.SlotSync.Handle(digest), guards.SenderIsNotStale, guards.WarmStartIsFinished);
     }
 
@@ -80,10 +95,11 @@ internal sealed class RepairPart
     }
 
     /// <summary>Prepares the hand-over of a leaving node. Its time limits count from now.</summary>
-    public HandOver CreateHandOver(ClusterOptions options) => new(_context, Handoff, _rebalancer, options);
+    public HandOver CreateHandOver(ClusterOptions options) => new(_context, Handoff, _transfers, options);
 
     private void StartServerWork()
     {
+        _context.Routing.RoutingChanged += () => _vacancies.Follow(() => _context.Routing.Members);
         _outdatedRemover.Start();
         _rebalancer.Start();
         Handoff.Start();
@@ -94,12 +110,57 @@ internal sealed class RepairPart
 
     private SlotInventoryReply ListSlots(NodeIdentity from)
     {
-        var reply = _copies.SlotSync.ListSlots(from) with { Silent = _context.Routing.Silent.Report() };
+        var reply = _copies.SlotSync.ListSlots(from) with { Silent = _context.Routing.Silent.Report(), Complete = FindSafeSlots() };
 
         // The member would take a slot that is empty here for imported, and answer with its outdated copies.
         reply.Held.UnionWith(_copies.Outdated.UncheckedSlots(from));
         return _copies.Lagging.AddTo(reply);
     }
+
+    /// <summary>A node whose import has refused entries cannot vouch for any slot.</summary>
+    private SlotSet? FindSafeSlots()
+    {
+        var routing = _context.Routing.Current;
+        if (
+            routing.View.Self.State == MemberState.Leaving
+            || routing.IsDataPossiblyStale
+            || _fetcher.HasRefusedEntries
+            || !routing.OtherServers.Any(static server => server.State == MemberState.Leaving)
+        )
+        {
+            return null;
+        }
+
+        return routing.OwnSlots().Except(routing.Import.PendingSlots().Except(_copies.Lagging.CompleteSlots.Current));
+    }
+
+    private MovesReply AnswerMoves(NodeIdentity from, MovesRequest request, RequestGuards guards) =>
+        ReadMoves() with
+        {
+            IsReady = guards.IsOpen && Readiness.Obstacle is null,
+            IsAskerReplacement = _vacancies.IsFilledBy(from, request.IsWaiting),
+        };
+
+    private MovesReply ReadMoves()
+    {
+        var routing = _context.Routing.Current;
+        var moving = Math.Min(Slot.Count, routing.Import.PendingSlots().Count + Handoff.RemainingSlots);
+        var progress = _fetcher.Batches + _transfers.Served + Handoff.Released;
+        return new(routing.SlotMap.Hash, moving, progress, IsReady: false, HasEntries(), IsAskerReplacement: false);
+    }
+
+    /// <summary>Locks and notices exist also in a cache that the application has not filled, and move in a moment.</summary>
+    private bool HasEntries() =>
+        _context.Store.Statistics is var statistics
+        && statistics.Entries > statistics.Tombstones
+        && (
+            _context.Store.HasIrreplaceable
+            || _copies
+                .SlotSync.Scan(SlotSet.All(), static (key, info) => !info.IsTombstone && !KeySpaces.Has(key, KeyTraits.Unlisted))
+                .First()
+                is not
+                ([], IsLast: true)
+        );
 
     private async ValueTask<PeerReply> TransferAsync(NodeIdentity from, TransferRequest transfer, RequestGuards guards)
     {
@@ -112,6 +173,6 @@ internal sealed class RepairPart
         _context.PauseDetector.CheckForPause();
         return guards.SenderIsNotStale(from)
             ?? guards.DataIsValid(from)
-            ?? await _rebalancer.HandleAsync(_senders.Of(from), transfer).ConfigureAwait(false);
+            ?? await _transfers.HandleAsync(_senders.Of(from), transfer).ConfigureAwait(false);
     }
 }

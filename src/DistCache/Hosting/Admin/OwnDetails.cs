@@ -24,9 +24,10 @@ internal sealed class OwnDetails(
     {
         var check = createCheck();
         var context = new HealthCheckContext { Registration = new("distcache", check, failureStatus: null, tags: null) };
-        var health = admission?.Obstacle is { } obstacle
-            ? HealthCheckResult.Unhealthy(obstacle)
-            : await check.CheckHealthAsync(context).ConfigureAwait(false);
+        var health =
+            admission is not null && await admission.FindObstacleToReadinessAsync().ConfigureAwait(false) is { } obstacle
+                ? HealthCheckResult.Unhealthy(obstacle)
+                : await check.CheckHealthAsync(context).ConfigureAwait(false);
         var (security, view, voters) = (new PeerSecurity(options), topology.Current, locks.Majority.Describe());
         return new MemberDetails
         {

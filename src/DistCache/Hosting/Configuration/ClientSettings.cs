@@ -28,6 +28,7 @@ internal static class ClientSettings
         (string Name, bool IsSet)[] ofServers =
         [
             ("Cluster.LeaveTimeout", options.Cluster.ExplicitLeaveTimeout is not null),
+            ("Cluster.ReadinessWait", options.Cluster.ReadinessWait is not null),
             ("Memory.Eviction", options.Memory.Eviction != defaults.Memory.Eviction),
             ($"Memory.ProtectedPrefixes ({PrefixesForServers(options.Memory)})", options.Memory.ProtectedPrefixes.Count > 0),
             ("Memory.ProtectedShare", options.Memory.ProtectedShare != defaults.Memory.ProtectedShare),

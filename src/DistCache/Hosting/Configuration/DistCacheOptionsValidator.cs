@@ -92,6 +92,7 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         CheckEnum("Cluster.Profile", cluster.Profile, failures);
         CheckRange("Cluster.JoinTimeout", cluster.JoinTimeout, TimeSpan.Zero, TimeSpan.FromMinutes(5), failures);
         CheckRange("Cluster.LeaveTimeout", cluster.LeaveTimeout, TimeSpan.Zero, TimeSpan.FromMinutes(10), failures);
+        CheckRange("Cluster.ReadinessWait", cluster.ReadinessWait ?? TimeSpan.Zero, TimeSpan.Zero, TimeSpan.FromHours(2), failures);
     }
 
     /// <summary>Also reads the files, because a node that cannot connect to its peers should not start.</summary>

@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Engine;
 using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
@@ -16,7 +17,13 @@ namespace DistCache.Hosting;
 /// An admission is never taken back, so no later fault takes all nodes out of service. The one exception is a node that nobody has ever
 /// reached, and whose seeds turn out to have <see cref="AddressFamilies">only addresses on which it cannot listen</see>.
 /// </summary>
-internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILogger logger, string? listen = null)
+internal sealed class Admission(
+    IPeerTransport transport,
+    TimeProvider time,
+    ILogger logger,
+    string? listen = null,
+    ReadinessWait? wait = null
+)
 {
     // What a node that is not admitted yet says of its own seeds, in NodeStatus.Admission. It never passes on what other members have
     // said, because two nodes could then wait for each other for ever.
@@ -39,6 +46,10 @@ internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILo
     private static readonly TimeSpan OutagePatience = TimeSpan.FromMinutes(4);
 
     private static readonly TimeSpan LongestStartDelay = TimeSpan.FromSeconds(2);
+
+    /// <summary>Half of the time that Kubernetes gives a probe.</summary>
+    private static readonly TimeSpan LongestProbeDelay = TimeSpan.FromMilliseconds(500);
+
     private static readonly BackOff Rounds = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(2));
 
     private readonly Dictionary<PeerAddress, (string Reason, long At)> _refusals = [];
@@ -62,6 +73,18 @@ internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILo
         await _verdict
             .Task.WaitAsync(joinTimeout < LongestStartDelay ? joinTimeout : LongestStartDelay, time, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>Null once the node is admitted and has waited for its entries.</summary>
+    public async Task<string?> FindObstacleToReadinessAsync()
+    {
+        if (_obstacle is null && wait is not null)
+        {
+            // The start does not wait for this round. A probe right after the start must still find an empty cache ready.
+            await wait.FirstRound.WaitAsync(LongestProbeDelay, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        return _obstacle ?? wait?.Obstacle;
     }
 
     public void Stop() => _isStopped = true;
@@ -114,8 +137,9 @@ internal sealed class Admission(IPeerTransport transport, TimeProvider time, ILo
             await AskAsync(membership).ConfigureAwait(false);
             if (_obstacle is not { } obstacle)
             {
-                Log.Ready(logger, isReported ? LogLevel.Information : LogLevel.Debug);
                 _verdict.TrySetResult();
+                await (wait?.RunAsync() ?? Task.CompletedTask).ConfigureAwait(false);
+                Log.Ready(logger, isReported ? LogLevel.Information : LogLevel.Debug);
                 return;
             }
 

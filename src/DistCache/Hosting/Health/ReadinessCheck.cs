@@ -1,15 +1,34 @@
+using DistCache.Diagnostics;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 
 namespace DistCache.Hosting;
 
-/// <summary>Tells a load balancer whether this instance may get requests. It is never Degraded, and waits for no other node.</summary>
+/// <summary>Tells a load balancer whether this instance may get requests. It is never Degraded.</summary>
 internal sealed class ReadinessCheck(NodeLife life, Admission? admission) : IHealthCheck
 {
     private const string Name = "distcache-ready";
 
-    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    private static readonly TimeSpan WaitInKubernetes = TimeSpan.FromMinutes(4);
+    private static readonly TimeSpan WaitElsewhere = TimeSpan.FromSeconds(20);
+
+    /// <summary>The value of <see cref="ClusterOptions.ReadinessWait"/> that applies to this node.</summary>
+    public static TimeSpan WaitOf(DistCacheOptions options, Func<string, string?> readVariable) =>
+        options is { HasReadinessCheck: true, Cluster.Role: ClusterRole.Server }
+            ? options.Cluster.ReadinessWait ?? (NodeMembership.IsInKubernetes(readVariable) ? WaitInKubernetes : WaitElsewhere)
+            : TimeSpan.Zero;
+
+    public static void WarnIfUnused(DistCacheOptions options, ILogger logger)
+    {
+        if (options is { HasReadinessCheck: false, Cluster: { Listen: not null, Role: ClusterRole.Server, ReadinessWait.Ticks: > 0 } })
+        {
+            Log.ReadinessWaitUnused(logger);
+        }
+    }
+
+    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         var obstacle = life.Phase switch
         {
@@ -18,9 +37,9 @@ internal sealed class ReadinessCheck(NodeLife life, Admission? admission) : IHea
             NodePhase.Leaving => "The node is leaving or has left.",
             NodePhase.Replaced => "This service provider has no node: a provider with other settings has replaced it.",
             NodePhase.Unused => null,
-            _ => admission?.Obstacle,
+            _ => admission is null ? null : await admission.FindObstacleToReadinessAsync().ConfigureAwait(false),
         };
-        return Task.FromResult(obstacle is null ? HealthCheckResult.Healthy("The node is ready.") : HealthCheckResult.Unhealthy(obstacle));
+        return obstacle is null ? HealthCheckResult.Healthy("The node is ready.") : HealthCheckResult.Unhealthy(obstacle);
     }
 
     /// <summary>Adds the check to an application that has health checks, if the node's options ask for it.</summary>

@@ -78,6 +78,7 @@ internal sealed class Node : IPeerHandler
         var seams = new EngineSeams(NodeMembership.Alone(Options, time), _transport, clock, time, Random.Shared, Logger)
         {
             MayHavePeers = HasPort,
+            ReadinessWait = ReadinessCheck.WaitOf(Options, Environment.GetEnvironmentVariable),
             ConnectAfterStop = CreateTransport,
             IsOnThisMachine = ThisMachine.Has,
             LifetimeTime = applicationTime == time ? time : new LifetimeClock(applicationTime),
@@ -98,7 +99,10 @@ internal sealed class Node : IPeerHandler
         RuntimeHelpers.RunClassConstructor(typeof(Operation).TypeHandle);
         Caches = new NodeCaches(Engine);
         Imbalance = new ImbalanceDetector(Engine.Topology, Engine.Context.Store, time, Logger);
-        Admission = HasPort && Options.HasReadinessCheck ? new Admission(_transport, time, Logger, Options.Cluster.Listen) : null;
+        Admission =
+            HasPort && Options.HasReadinessCheck
+                ? new Admission(_transport, time, Logger, Options.Cluster.Listen, Engine.Repair.Readiness)
+                : null;
 
         _operations = new OperationRecorder(Caches.Entrance.HotKeys, time);
         var historyTimers = HasPort ? time : seams.LocalSweepTime ?? time;

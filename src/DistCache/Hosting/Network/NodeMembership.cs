@@ -91,15 +91,18 @@ internal static class NodeMembership
         | PeerFeatures.OwnerLeases
         | PeerFeatures.TicketUses
         | PeerFeatures.GuardedCommits
+        | PeerFeatures.SelectiveTransfers
         | (options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
         | (options.Cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)
         | Quorum.FeaturesOf(options.Replication.WriteAck)
         | (options.Persistence.Folder is null ? PeerFeatures.None : PeerFeatures.Persistence);
 
+    public static bool IsInKubernetes(Func<string, string?> readVariable) => !string.IsNullOrEmpty(readVariable("KUBERNETES_SERVICE_HOST"));
+
     /// <summary>In Kubernetes all DNS servers answer from one list. Elsewhere each machine may have a list of its own.</summary>
     public static ISeedSource SeedsOf(ClusterOptions cluster, Func<string, string?> readVariable, ILogger logger)
     {
-        var trustsNames = cluster.TrustDnsSeeds ?? !string.IsNullOrEmpty(readVariable("KUBERNETES_SERVICE_HOST"));
+        var trustsNames = cluster.TrustDnsSeeds ?? IsInKubernetes(readVariable);
         List<ISeedSource> sources = [.. cluster.Seeds.Select(entry => CombinedSeedSource.SourceOf(entry, logger, trustsNames))];
         if (cluster.SeedFinder is { } find)
         {

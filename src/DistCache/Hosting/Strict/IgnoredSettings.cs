@@ -19,6 +19,7 @@ internal static class IgnoredSettings
         MemoryBudget.WarnIfUnused(options, logger);
         ClientSettings.WarnIfUnused(options, logger);
         ProtectedPrefixes.WarnIfUnused(options.Memory, logger);
+        ReadinessCheck.WarnIfUnused(options, logger);
         FolderPath.WarnIfUnused(options, logger);
         NodeMembership.WarnIfUnused(options.Cluster, logger);
     }

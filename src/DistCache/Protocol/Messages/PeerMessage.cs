@@ -112,4 +112,8 @@ internal sealed record EntryRecord(
     RemainingTime Remaining,
     EntryFlags Flags,
     ReadOnlyMemory<byte> Value
-);
+)
+{
+    /// <summary>Null for the copy of a write, and from releases up to 0.5.</summary>
+    public EntryAge? Age { get; init; }
+}

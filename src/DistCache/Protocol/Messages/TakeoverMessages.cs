@@ -40,6 +40,9 @@ internal sealed record SlotInventoryReply(
 
     /// <summary>What the sender has forgotten since the earliest of the <see cref="Gaps"/> began.</summary>
     public IReadOnlyList<ForgottenSlots> Forgotten { get; init; } = [];
+
+    /// <summary>The slots of which the sender has all entries. Null unless the sender stays while another server leaves.</summary>
+    public SlotSet? Complete { get; init; }
 }
 
 /// <summary>A member may have missed the writes with clocks in [<paramref name="Since"/>, <paramref name="Until"/>].</summary>
@@ -76,12 +79,21 @@ internal sealed record TransferRequest(SlotSet Slots, ulong Cursor, int MaximumB
     /// <summary>The sender only compares versions. Releases up to 0.3 send the values nevertheless.</summary>
     public bool SkipsValues { get; init; }
 
+    /// <summary>Selects the entries that no database can replace. Needs <see cref="PeerFeatures.SelectiveTransfers"/>.</summary>
+    public bool OnlyUrgent { get; init; }
+
+    /// <summary>
+    /// If there are any, they select the entries instead of the slots, and the cursor counts these keys. Needs
+    /// <see cref="PeerFeatures.SelectiveTransfers"/>.
+    /// </summary>
+    public IReadOnlyList<ReadOnlyMemory<byte>> Keys { get; init; } = [];
+
     public override PeerChannel Channel => PeerChannel.Bulk;
 }
 
 /// <summary>
 /// A batch of a slot migration. <paramref name="IsEnd"/> is true if no entries follow after <paramref name="Cursor"/>.
-/// <paramref name="Lookups"/> is the sender's total number of reads, which shows the receiver whether the sender is busy.
+/// <paramref name="Lookups"/> is the sender's total number of reads, by which releases up to 0.5 pace their imports.
 /// </summary>
 internal sealed record TransferReply(IReadOnlyList<EntryRecord> Entries, ulong Cursor, bool IsEnd, long Lookups) : PeerReply;
 
@@ -101,7 +113,11 @@ internal sealed record CompareRequest(IReadOnlyList<KeyVersion> Held, ulong Slot
 /// The positions of the entries in the request that the sender of this reply lacks. <paramref name="IsOwner"/> is false if it does not own
 /// all of their slots, is still importing them or has a different slot map: then the receiver must keep its entries.
 /// </summary>
-internal sealed record CompareReply(bool IsOwner, IReadOnlyList<int> Lacking) : PeerReply;
+internal sealed record CompareReply(bool IsOwner, IReadOnlyList<int> Lacking) : PeerReply
+{
+    /// <summary>The slots that the sender of this reply is fetching from the receiver, so that a hand-off need not send them.</summary>
+    public SlotSet? Fetching { get; init; }
+}
 
 /// <summary>
 /// Asks another owner which of these slots differ from the sender's. <paramref name="Digests"/> has one digest for each slot, in order.
@@ -115,3 +131,20 @@ internal sealed record DigestRequest(SlotSet Slots, IReadOnlyList<long> Digests,
 /// The slots with a different digest. Empty, with <paramref name="IsSameSlotMap"/> false, if the nodes have different slot maps.
 /// </summary>
 internal sealed record DigestReply(bool IsSameSlotMap, SlotSet Differing) : PeerReply;
+
+/// <summary>Asks a server how far its entries have moved. A new server asks until it is ready.</summary>
+/// <param name="IsWaiting">False in the last request, which says that the sender is ready now.</param>
+internal sealed record MovesRequest(bool IsWaiting) : PeerRequest
+{
+    public override PeerChannel Channel => PeerChannel.Control;
+}
+
+/// <summary>The state of a server's moves.</summary>
+/// <param name="SlotMapHash">The hash of the sender's slot map.</param>
+/// <param name="MovingSlots">How many slots the sender has yet to import or to hand off.</param>
+/// <param name="Progress">Rises while entries move to or from the sender.</param>
+/// <param name="IsReady">The sender may get the application's requests.</param>
+/// <param name="HasEntries">The sender has entries of the application.</param>
+/// <param name="IsAskerReplacement">The asking server takes the place of one that has crashed.</param>
+internal sealed record MovesReply(ulong SlotMapHash, int MovingSlots, long Progress, bool IsReady, bool HasEntries, bool IsAskerReplacement)
+    : PeerReply;

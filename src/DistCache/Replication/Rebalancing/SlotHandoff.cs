@@ -14,8 +14,8 @@ namespace DistCache.Replication;
 /// it drops nothing. A leaving node also offers its entries to the temporary replicas that stay.
 /// </summary>
 /// <remarks>
-/// New owners import from this node as well. This node compares nevertheless, because a write that is in flight under the old slot map may
-/// arrive here after a new owner has finished its import.
+/// New owners import the entries, so this node leaves out a slot while an owner is fetching it. Afterwards this node compares nevertheless,
+/// because a write that is in flight under the old slot map may arrive here after a new owner has finished its import.
 /// </remarks>
 internal sealed class SlotHandoff(
     NodeContext context,
@@ -36,6 +36,10 @@ internal sealed class SlotHandoff(
 
     private int _isReleasing;
     private long _released;
+    private long _refused;
+
+    /// <summary>The members that have said that they are fetching slots from this node.</summary>
+    private volatile Member[] _fetchers = [];
 
     /// <summary>
     /// For a temporary replica: the clock up to which the owners have its entries, and the routing epoch in which that was found. A new
@@ -54,6 +58,15 @@ internal sealed class SlotHandoff(
 
     /// <summary>How many entries this node has dropped since its start, because all their owners have them.</summary>
     public long Released => Volatile.Read(ref _released);
+
+    /// <summary>How many of the released entries all their owners have refused.</summary>
+    public long Refused => Volatile.Read(ref _refused);
+
+    /// <summary>New owners are importing slots of this node, from it or from other holders.</summary>
+    public bool AreOwnersFetching => _fetchers.Length > 0;
+
+    /// <summary>How many slots this node has yet to hand off. A temporary replica keeps its slots.</summary>
+    public int RemainingSlots => context.Routing.Current is { IsTemporaryReplica: false } routing ? Foreign(routing).Count : 0;
 
     /// <summary>The entries that a leaving node sends first.</summary>
     public SoleCopies SoleCopies => soleCopies;
@@ -97,22 +110,24 @@ internal sealed class SlotHandoff(
         var limit = stable.Limit;
         var offered = routing.IsTemporaryReplica && _offered.Epoch == routing.Epoch ? _offered.UpTo : 0;
         var (releasedBefore, foreign, incomplete) = (Released, Foreign(routing), outdated.BeginHandoff(routing));
+        incomplete.UnionWith(await FindFetchedSlotsAsync(routing).ConfigureAwait(false));
         incomplete.IntersectWith(foreign);
         foreign.ExceptWith(incomplete);
         var mayForget = routing.IsTemporaryReplica ? [] : SyncedByOwners(foreign, routing);
         var pages = sync.Scan(foreign, (_, info) => info.Version.Clock > offered);
         foreach (var (entries, _) in pages.TakeWhile(_ => context.Routing.IsCurrent(routing)))
         {
-            var offers = routing
-                .ByHolder(entries, static entry => Slot.Of(entry.Key.Span))
-                .Select(offer => OfferAsync(offer.Key, [.. offer.Value], routing));
-            var lacking = (await Task.WhenAll(offers).ConfigureAwait(false)).SelectMany(static lacking => lacking).ToHashSet();
+            var (lacking, refused, fetched) = await OfferToHoldersAsync(entries, routing).ConfigureAwait(false);
+
+            // The rest of the scan skips these slots.
+            incomplete.UnionWith(fetched.Intersect(foreign));
+            foreign.ExceptWith(fetched);
             foreach (var entry in entries)
             {
                 var slot = Slot.Of(entry.Key.Span);
 
                 // In a new slot map this node may own the entry.
-                if (lacking.Contains(entry) || !context.Routing.IsCurrent(routing))
+                if (lacking.Contains(entry) || fetched.Contains(slot) || !context.Routing.IsCurrent(routing))
                 {
                     incomplete.Add(slot);
                 }
@@ -123,6 +138,7 @@ internal sealed class SlotHandoff(
                         "A node drops only entries that it does not own."
                     );
                     Interlocked.Increment(ref _released);
+                    Interlocked.Add(ref _refused, refused[entry].Count() == routing.SlotMap.OwnerCount ? 1 : 0);
                 }
             }
         }
@@ -171,15 +187,50 @@ internal sealed class SlotHandoff(
     private long? HeldSince(Slot slot, RoutingSnapshot routing) =>
         _held.Epoch == routing.Epoch && _held.Since.TryGetValue(slot, out var since) ? since : null;
 
-    /// <summary>
-    /// Returns the entries that an owner still lacks. A temporary replica may refuse them, and gets no entries from another temporary
-    /// replica.
-    /// </summary>
-    private async Task<IReadOnlyList<KeyVersion>> OfferAsync(Member holder, KeyVersion[] entries, RoutingSnapshot routing)
+    /// <summary>Asks without keys, which would take a part of the link in each round.</summary>
+    private async Task<SlotSet> FindFetchedSlotsAsync(RoutingSnapshot routing)
     {
-        var isOwner = routing.Knows(holder.Record.Identity);
-        var (lacking, _) = await sync.OfferAsync(holder, isOwner || !routing.IsTemporaryReplica ? entries : [], routing)
+        var asked = Array.FindAll(_fetchers, fetcher => DepartedMembers.IsPresent(fetcher.Record.Identity, routing.View));
+        var answers = await Task.WhenAll(asked.Select(fetcher => sync.FindFetchingAsync(fetcher, routing))).ConfigureAwait(false);
+        _fetchers = [.. asked.Where((_, i) => answers[i] is not null)];
+        return Union(answers);
+    }
+
+    /// <summary>
+    /// Returns the entries that an owner still lacks, the owners' refusals, and the slots that holders are fetching. A temporary replica
+    /// may refuse entries, and gets none from another temporary replica.
+    /// </summary>
+    private async Task<(HashSet<KeyVersion> Lacking, ILookup<KeyVersion, KeyVersion> Refused, SlotSet Fetched)> OfferToHoldersAsync(
+        List<KeyVersion> entries,
+        RoutingSnapshot routing
+    )
+    {
+        var shares = routing
+            .ByHolder(entries, static entry => Slot.Of(entry.Key.Span))
+            .Where(share => IsOwner(share.Key) || !routing.IsTemporaryReplica)
+            .ToList();
+        var offers = await Task.WhenAll(shares.Select(share => sync.OfferAsync(share.Key, share.Value, routing, yieldsToImport: true)))
             .ConfigureAwait(false);
-        return isOwner ? lacking : [];
+        var fetchers = shares.Where((_, i) => offers[i].Fetching is not null).Select(static share => share.Key);
+        _fetchers = [.. fetchers.UnionBy(_fetchers, static fetcher => fetcher.Name)];
+        var ofOwners = offers.Where((_, i) => IsOwner(shares[i].Key)).ToList();
+        return (
+            [.. ofOwners.SelectMany(static offer => offer.Lacking)],
+            ofOwners.SelectMany(static offer => offer.Refused).ToLookup(static entry => entry),
+            Union(offers.Select(static offer => offer.Fetching))
+        );
+
+        bool IsOwner(Member holder) => routing.Knows(holder.Record.Identity);
+    }
+
+    private static SlotSet Union(IEnumerable<SlotSet?> sets)
+    {
+        SlotSet all = [];
+        foreach (var slots in sets.OfType<SlotSet>())
+        {
+            all.UnionWith(slots);
+        }
+
+        return all;
     }
 }

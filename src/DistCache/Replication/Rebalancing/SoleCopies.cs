@@ -9,7 +9,8 @@ namespace DistCache.Replication;
 
 /// <summary>
 /// The entries of a leaving node that no staying owner has, as when the node before it has stopped in the middle of its hand-over. Only
-/// these entries are lost when the node's time is up. So they are sent before all others, and each to just one owner.
+/// these entries are lost when the node's time is up. The new owners fetch them first: see <see cref="ImportPipeline"/>. Releases up to 0.5
+/// do not, so while such a member stays, this node sends these entries before all others, and each to just one owner.
 /// </summary>
 internal sealed class SoleCopies(NodeContext context, SlotSync sync)
 {
@@ -35,7 +36,7 @@ internal sealed class SoleCopies(NodeContext context, SlotSync sync)
     /// <summary>Sends the sole copies in these slots. False if that should be tried again before other entries are sent.</summary>
     public async Task<bool> TrySendAsync(SlotSet slots, RoutingSnapshot routing)
     {
-        if (AreAllSent(routing))
+        if (AreAllSent(routing) || !routing.OtherServers.Any(member => Stays(member) && IsOfEarlierRelease(member)))
         {
             return true;
         }
@@ -81,14 +82,17 @@ internal sealed class SoleCopies(NodeContext context, SlotSync sync)
     /// <summary>Counts the values on this node of which no staying owner confirms a copy within the time limit.</summary>
     public async Task<long> CountAsync(TimeSpan limit)
     {
-        var (pass, startedAt, statistics) = (new Pass(context.Routing.Current), context.Time.GetTimestamp(), context.Store.Statistics);
-        if (AreAllSent(pass.Routing))
+        var (pass, startedAt, slots) = (new Pass(context.Routing.Current), context.Time.GetTimestamp(), context.Store.HeldSlots());
+        if (slots.IsEmpty || AreAllSent(pass.Routing))
         {
             return 0;
         }
 
-        var (count, unasked) = (0L, statistics.Entries - statistics.Tombstones);
-        foreach (var (entries, _) in sync.Scan(context.Store.HeldSlots(), static (_, info) => !info.IsTombstone))
+        // A large node cannot ask for each key in time. So it leaves out the slots that a staying member has completely.
+        var doubtful = slots.Except(await FindCompleteSlotsAsync(pass.Routing, limit / 2).ConfigureAwait(false));
+        var statistics = context.Store.Statistics;
+        var (count, unasked) = (0L, Math.Min(context.Store.CountIn(doubtful), statistics.Entries - statistics.Tombstones));
+        foreach (var (entries, _) in sync.Scan(doubtful, static (_, info) => !info.IsTombstone))
         {
             var left = limit - context.Time.GetElapsedTime(startedAt);
             if (left <= TimeSpan.Zero)
@@ -101,6 +105,16 @@ internal sealed class SoleCopies(NodeContext context, SlotSync sync)
         }
 
         return count;
+    }
+
+    private async Task<SlotSet> FindCompleteSlotsAsync(RoutingSnapshot routing, TimeSpan timeout)
+    {
+        var request = new SlotInventoryRequest(routing.SlotMap.Hash);
+        var asked = routing
+            .OtherServers.Where(Stays)
+            .Select(member => context.PeerClient.SendAsync(member.Address, request, timeout, default).AsTask());
+        var replies = await Task.WhenAll(asked).ConfigureAwait(false);
+        return [.. replies.OfType<SlotInventoryReply>().SelectMany(static reply => reply.Complete ?? [])];
     }
 
     /// <summary>An owner that has died or begun to leave since the last pass may have had the other copy.</summary>
@@ -190,7 +204,8 @@ internal sealed class SoleCopies(NodeContext context, SlotSync sync)
                 }
             }
 
-            var (refused, _) = await sync.OfferAsync(owner, taken, pass.Routing).ConfigureAwait(false);
+            var offer = await sync.OfferAsync(owner, taken, pass.Routing).ConfigureAwait(false);
+            List<KeyVersion> refused = [.. offer.Lacking, .. offer.Refused];
             Interlocked.Add(ref _progress, taken.Count - refused.Count);
             foreach (var entry in refused)
             {
@@ -198,6 +213,9 @@ internal sealed class SoleCopies(NodeContext context, SlotSync sync)
             }
         }
     }
+
+    private bool IsOfEarlierRelease(Member member) =>
+        context.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.SelectiveTransfers) == false;
 
     private bool IsUsable(Member owner) => context.Routing.Current.View.Find(owner.Name) is { } now && context.PeerClient.IsUsable(now);
 

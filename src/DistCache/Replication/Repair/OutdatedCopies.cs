@@ -40,7 +40,7 @@ internal sealed class OutdatedCopies(NodeContext context, LaggingMembers lagging
         var upTo = lagging.Find(holder) is { } member ? OutdatedUpTo(member, key) : 0;
         if (!OwnersOf(key).Any(owner => owner.Record.Identity == holder))
         {
-            upTo = Math.Max(upTo, OutdatedAtFormerOwnersUpTo(key));
+            upTo = Math.Max(upTo, OutdatedAtFormerOwnerUpTo(holder.Name, key));
         }
 
         return version.Clock <= upTo && _store.VersionOf(key) == default;
@@ -100,8 +100,24 @@ internal sealed class OutdatedCopies(NodeContext context, LaggingMembers lagging
     /// <summary>
     /// Leaves out the former owners among the members that a reader should ask, if their copies of the key may be outdated.
     /// </summary>
-    public IReadOnlyList<PeerAddress> TrustedAmong(IReadOnlyList<PeerAddress> holders, ReadOnlySpan<byte> key) =>
-        OutdatedAtFormerOwnersUpTo(key) == 0 ? holders : [.. holders.Intersect(OwnersOf(key).Select(static owner => owner.Address))];
+    public IReadOnlyList<PeerAddress> TrustedAmong(IReadOnlyList<PeerAddress> holders, ReadOnlySpan<byte> key)
+    {
+        if (OwnForgottenSince(lagging.SlotsMovedAt, key) == 0)
+        {
+            return holders;
+        }
+
+        List<Member> trusted = [.. OwnersOf(key)];
+        foreach (var server in _routingManager.Current.OtherServers)
+        {
+            if (OutdatedAtFormerOwnerUpTo(server.Name, key) == 0)
+            {
+                trusted.Add(server);
+            }
+        }
+
+        return [.. holders.Intersect(trusted.Select(static member => member.Address))];
+    }
 
     /// <summary>The slots in which the member may have outdated copies, as far as this node can judge them.</summary>
     public SlotSet SlotsInDoubt(LaggingMember member)
@@ -158,11 +174,15 @@ internal sealed class OutdatedCopies(NodeContext context, LaggingMembers lagging
         return mustHaveHad ? Math.Max(1, Math.Min(member.Since, member.MutualSince)) - 1 : 0;
     }
 
+    /// <summary>A former owner has missed only the writes after it lost the slot, however long other slots have been moving.</summary>
+    private ulong OutdatedAtFormerOwnerUpTo(NodeName holder, ReadOnlySpan<byte> key) =>
+        OwnForgottenSince(lagging.SlotsMovedAt, key) == 0
+            ? 0
+            : OwnForgottenSince(_routingManager.History.OwnedUntil(holder, Slot.Of(key), lagging.SlotsMovedAt), key);
+
     /// <summary>What a former owner has itself forgotten and passed on is no reason to refuse its hand-off.</summary>
-    private ulong OutdatedAtFormerOwnersUpTo(ReadOnlySpan<byte> key) =>
-        _store.Eviction != Eviction.None && _store.Forgotten?.HighestOwn >= lagging.SlotsMovedAt
-            ? ForgottenSince(lagging.SlotsMovedAt, key)
-            : 0;
+    private ulong OwnForgottenSince(ulong since, ReadOnlySpan<byte> key) =>
+        _store.Eviction != Eviction.None && _store.Forgotten?.HighestOwn >= since ? ForgottenSince(since, key) : 0;
 
     /// <summary>The highest clock that the key may have had without a trace; 0 if that is before <paramref name="since"/>.</summary>
     private ulong ForgottenSince(ulong since, ReadOnlySpan<byte> key)

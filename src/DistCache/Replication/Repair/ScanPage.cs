@@ -24,6 +24,8 @@ internal sealed class ScanPage<T>(
     private int _bytes;
     private int _skipped;
 
+    public bool WantsAge { get; init; }
+
     public List<T> Entries { get; } = [];
 
     /// <summary>The keys of the page that are not among <see cref="Entries"/>, because their values must be loaded from disk.</summary>

@@ -6,6 +6,18 @@ using DistCache.Storage;
 
 namespace DistCache.Replication;
 
+/// <summary>The result of <see cref="SlotSync.OfferAsync"/>.</summary>
+/// <param name="Lacking">The entries that should be offered again.</param>
+/// <param name="Bytes">The keys and values that were sent.</param>
+internal sealed record Offer(IReadOnlyList<KeyVersion> Lacking, long Bytes)
+{
+    /// <summary>The entries that the member will never take, because they are too large for it or may be outdated.</summary>
+    public IReadOnlyList<KeyVersion> Refused { get; init; } = [];
+
+    /// <inheritdoc cref="CompareReply.Fetching"/>
+    public SlotSet? Fetching { get; init; }
+}
+
 /// <summary>
 /// Compares this node's copies with another member's, and sends what that member lacks:
 /// <list type="number">
@@ -94,45 +106,52 @@ internal sealed class SlotSync(NodeContext context)
             : null;
     }
 
+    /// <summary>The slots that a member is fetching from this node; null if there are none, or if it does not answer.</summary>
+    public async Task<SlotSet?> FindFetchingAsync(Member member, RoutingSnapshot routing) =>
+        (await SendAsync(member, new CompareRequest([], routing.SlotMap.Hash), routing).ConfigureAwait(false) as CompareReply)?.Fetching;
+
     /// <summary>
-    /// Sends a member those of the entries that it lacks. Returns the entries that it still lacks then, and how many bytes of keys and
-    /// values were sent.
+    /// Sends a member those of the entries that it lacks. With <paramref name="yieldsToImport"/>, the entries that the member is about to
+    /// fetch are not sent.
     /// </summary>
-    public async Task<(IReadOnlyList<KeyVersion> Lacking, long Bytes)> OfferAsync(
+    public async Task<Offer> OfferAsync(
         Member member,
         IReadOnlyList<KeyVersion> entries,
-        RoutingSnapshot routing
+        RoutingSnapshot routing,
+        bool yieldsToImport = false
     )
     {
         if (entries.Count == 0 || routing.IsDataPossiblyStale)
         {
-            return (entries, 0);
+            return new(entries, 0);
         }
 
         var bytes = entries.Sum(static entry => (long)entry.Key.Length);
-        if (
-            await SendAsync(member, new CompareRequest(entries, routing.SlotMap.Hash), routing).ConfigureAwait(false)
-            is not CompareReply { IsOwner: true } reply
-        )
+        var reply =
+            await SendAsync(member, new CompareRequest(entries, routing.SlotMap.Hash), routing).ConfigureAwait(false) as CompareReply;
+        if (reply is not { IsOwner: true })
         {
-            return (entries, bytes);
+            return new(entries, bytes) { Fetching = reply?.Fetching };
         }
 
+        var isFetched = LackingOf(reply, entries)
+            .ToLookup(entry => yieldsToImport && reply.Fetching?.Contains(Slot.Of(entry.Key.Span)) == true);
+        var (lacking, refused, isAnswering) = (isFetched[true].ToList(), new List<KeyVersion>(), true);
+
         // A few at a time: each value takes memory until it is sent.
-        List<KeyVersion> lacking = [];
-        var isAnswering = true;
-        foreach (var few in LackingOf(reply, entries).Chunk(ConcurrentSends))
+        foreach (var few in isFetched[false].Chunk(ConcurrentSends))
         {
             // If the member no longer answers, each of the remaining entries would wait for it too.
             var sent = isAnswering
                 ? await Task.WhenAll(few.Select(entry => SendAsync(member, entry, routing))).ConfigureAwait(false)
-                : new int?[few.Length];
+                : new (int Length, bool IsRefused)?[few.Length];
             isAnswering = isAnswering && context.PeerClient.IsUsable(member);
-            bytes += sent.Sum(static length => length ?? 0);
+            bytes += sent.Sum(static result => result?.Length ?? 0);
             lacking.AddRange(few.Where((_, i) => sent[i] is null));
+            refused.AddRange(few.Where((_, i) => sent[i] is { IsRefused: true }));
         }
 
-        return (lacking, bytes);
+        return new(lacking, bytes) { Refused = refused, Fetching = reply.Fetching };
     }
 
     /// <summary>Says which entries of another node this one lacks, as an owner or a temporary replica.</summary>
@@ -166,9 +185,9 @@ internal sealed class SlotSync(NodeContext context)
 
     /// <summary>
     /// Sends an entry. Returns the length of its value; 0 if this node no longer has that version and so has nothing to send; null if the
-    /// member did not take it.
+    /// entry should be offered again.
     /// </summary>
-    private async Task<int?> SendAsync(Member member, KeyVersion entry, RoutingSnapshot routing)
+    private async Task<(int Length, bool IsRefused)?> SendAsync(Member member, KeyVersion entry, RoutingSnapshot routing)
     {
         var epoch = context.Routing.Current.Epoch;
         using var loaded = await context.Store.LoadAsync(entry.Key).ConfigureAwait(false);
@@ -194,19 +213,25 @@ internal sealed class SlotSync(NodeContext context)
         else if (outcome == LoadOutcome.Miss || info.Version > entry.Version || info.Version < entry.Version.Previous())
         {
             // One version lower is the tombstone of a value that was lost on disk. It is sent for the same reason.
-            return 0;
+            return (0, IsRefused: false);
         }
 
         var remaining = info.ToRemaining(now);
-        var record = new EntryRecord(entry.Key, info.Version, remaining, info.Flags, loaded.Value);
+        var record = new EntryRecord(entry.Key, info.Version, remaining, info.Flags, loaded.Value)
+        {
+            Age = context.Store.AgeOf(entry.Key.Span),
+        };
         var request = new ReplicateRequest(record, routing.SlotMap.Hash, IsTemporary: routing.SlotMap.IndexOf(member.Name) < 0)
         {
             IsBackground = true,
         };
         return await SendAsync(member, request, routing).ConfigureAwait(false) switch
         {
-            ReplicateReply { Outcome: ReplicateOutcome.Applied or ReplicateOutcome.Older } => length,
-            ReplicateReply { Outcome: ReplicateOutcome.Refused } refusal when !IsOfferedAgain(entry, refusal.Held, routing) => length,
+            ReplicateReply { Outcome: ReplicateOutcome.Applied or ReplicateOutcome.Older } => (length, IsRefused: false),
+            ReplicateReply { Outcome: ReplicateOutcome.Refused } refusal when !IsOfferedAgain(entry, refusal.Held, routing) => (
+                length,
+                IsRefused: true
+            ),
             _ => null,
         };
     }

@@ -99,7 +99,8 @@ internal sealed class ReplicaWriteHandler(
             key,
             Slot.Of(key),
             isLeading: false,
-            copy.DropsOwnNearCopy ? (from, copy.Entry.Version) : null
+            copy.DropsOwnNearCopy ? (from, copy.Entry.Version) : null,
+            isRepair: copy.IsBackground
         );
         return ReplyAfterAsync(dropped, copy.WaitsForAllOwners ? Task.CompletedTask : RevokeOthersAsync(key, from), reply);
     }
@@ -137,7 +138,7 @@ internal sealed class ReplicaWriteHandler(
     /// <param name="sender">The origin of the sender's versions.</param>
     public ReplicateReply Handle(ReplicateRequest request, uint sender = 0)
     {
-        var entry = request.Entry;
+        var entry = request.IsBackground ? WithAge(request.Entry) : request.Entry;
         if (Refuse(entry, request.IsTemporary) is { } refusal)
         {
             return refusal;
@@ -257,13 +258,26 @@ internal sealed class ReplicaWriteHandler(
         }
     }
 
+    /// <summary>Releases up to 0.5 send no age. The last use of a sliding expiration, or else the last write, takes its place.</summary>
+    public EntryRecord WithAge(EntryRecord moved)
+    {
+        if (moved.Age is not null)
+        {
+            return moved;
+        }
+
+        var sinceWrite = (long)(_clock.Current - moved.Version.Clock) >> HybridClock.CounterBits;
+        var age = EntryAge.Of(moved.Remaining.Window > 0 ? moved.Remaining.Idle : sinceWrite);
+        return moved with { Age = age with { Segment = (byte)Segment.Probation } };
+    }
+
     /// <summary>Stores a copy from an import or a repair, and begins to invalidate older versions at lease holders.</summary>
     public ApplyOutcome Take(EntryRecord entry, out EntryVersion held)
     {
         var outcome = StoreCopy(entry, out held);
         if (outcome != ApplyOutcome.Older)
         {
-            nearDirectory.DropAsync(entry.Key.Span, Slot.Of(entry.Key.Span), isLeading: false).Forget();
+            nearDirectory.DropAsync(entry.Key.Span, Slot.Of(entry.Key.Span), isLeading: false, isRepair: true).Forget();
             replicaLeases.RevokeAsync(entry.Key.Span).Forget();
         }
 
@@ -313,7 +327,7 @@ internal sealed class ReplicaWriteHandler(
     {
         var now = _time.GetUtcNow().ToUnixTimeMilliseconds();
         var info = new EntryInfo(entry.Version, entry.Remaining.ToExpiration(now), entry.Remaining.ToLastAccess(now), entry.Flags);
-        return _store.Apply(entry.Key.Span, info, new ReadOnlySequence<byte>(entry.Value), condition, out held, admission);
+        return _store.Apply(entry.Key.Span, info, new ReadOnlySequence<byte>(entry.Value), condition, out held, admission, entry.Age);
     }
 
     /// <summary>Coordinates a write as the acting primary.</summary>

@@ -13,7 +13,8 @@ internal sealed class Evictor(
     RecencyLists lists,
     SlabAllocator slabs,
     EvictionPolicy policy,
-    ShardCounters counters
+    ShardCounters counters,
+    Eviction eviction
 )
 {
     /// <summary>
@@ -28,6 +29,11 @@ internal sealed class Evictor(
     /// </summary>
     private const int YoungerByFactor = 2;
 
+    /// <summary>What an entry takes beside its key and value: its header, its expiration, and its place in the index.</summary>
+    private const int BytesBesidePayload = 64;
+
+    private const int MostDroppedAtOnce = 1_024;
+
     private const int NoClass = -1;
 
     private readonly PageMemory _memory = state.Pool.Memory;
@@ -36,8 +42,22 @@ internal sealed class Evictor(
     private readonly (int Evictions, uint Age)[] _untilAsked = new (int, uint)[state.Classes.Count];
     private readonly long _tombstoneLimit = state.SizeLimit / StoreState.TombstoneShare / state.ShardCount;
 
+    /// <summary>
+    /// Tombstones may exceed their limit while all entries together take less than this. The margin is wider without eviction, where a
+    /// write is refused if the pages of dropped tombstones are not free yet.
+    /// </summary>
+    private readonly long _roomyBytes = (state.SizeLimit - state.FixedBytes) * (eviction == Eviction.None ? 2 : 3) / 4;
+
+    /// <summary>Whether tombstones exceed their limit. Other shards read it without the lock.</summary>
+    public bool HasBorrowingTombstones => counters.TombstoneBytes > _tombstoneLimit;
+
     /// <summary>Whether the shard holds less than its fair share of memory. Such a shard takes pages from other shards.</summary>
     public bool IsPoor => store.ContestedBytes < state.FairBytes;
+
+    /// <summary>Both measures are needed: the pool also counts half-empty pages, and one shard may hold a huge value.</summary>
+    private bool IsCrowded =>
+        state.Pool.ChargedBytes > _roomyBytes
+        && (counters.PayloadBytes + ((long)index.Count * BytesBesidePayload)) * state.ShardCount > _roomyBytes;
 
     /// <summary>
     /// Returns a free chunk of the class: from its own pages, from a new page, from an evicted entry, or from a page of a class with older
@@ -54,7 +74,7 @@ internal sealed class Evictor(
                 return handle;
             }
 
-            if (slabs.TryGrow(sizeClass))
+            if (slabs.TryGrow(sizeClass) || TryDropBorrowingTombstones())
             {
                 continue;
             }
@@ -106,6 +126,11 @@ internal sealed class Evictor(
     /// </summary>
     public bool TryGivePage(Reach reach = Reach.Values)
     {
+        if (TryDropBorrowingTombstones())
+        {
+            return true;
+        }
+
         store.SettleUses();
         _victims.Begin(reach);
         if (FindGiver(spared: NoClass, taker: 0) is var giver and not NoClass)
@@ -181,15 +206,36 @@ internal sealed class Evictor(
         // The index shrinks with its entries, and no further once the others are gone. Only an empty shard frees the policy's tables.
         pages += policy.PageCount + (entries == index.Count ? index.PageCount : index.PageCountWith(entries));
         var largeBytes = counters.UnevictableLargeBytes - (reach >= Reach.Presumed ? counters.PresumedLargeBytes : 0);
-        return entries == 0 ? 0 : (pages * _classes.PageBytes) + largeBytes;
+        var borrowedBytes = Math.Max(0, counters.ProtectedTombstoneBytes - _tombstoneLimit);
+        return entries == 0 ? 0 : (pages * _classes.PageBytes) + largeBytes - borrowedBytes;
     }
 
     public void DropTombstonesOverLimit()
     {
-        while (counters.TombstoneBytes > _tombstoneLimit)
+        // A large value must not make one write drop millions. The rest goes when its memory is needed.
+        for (var dropped = 0; HasBorrowingTombstones && dropped < MostDroppedAtOnce && IsCrowded; dropped++)
         {
             store.Departures.Evict(_victims.TombstoneOverLimit(_tombstoneLimit));
         }
+    }
+
+    /// <summary>
+    /// Takes back a page's worth of the free memory that tombstones have borrowed beyond their limit. False if they have borrowed none.
+    /// </summary>
+    private bool TryDropBorrowingTombstones()
+    {
+        if (!HasBorrowingTombstones)
+        {
+            return false;
+        }
+
+        for (var goal = Math.Max(_tombstoneLimit, counters.TombstoneBytes - _classes.PageBytes); counters.TombstoneBytes > goal; )
+        {
+            store.Departures.Evict(_victims.TombstoneOverLimit(_tombstoneLimit));
+        }
+
+        TryCompact();
+        return true;
     }
 
     /// <summary>

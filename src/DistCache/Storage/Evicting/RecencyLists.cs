@@ -82,6 +82,16 @@ internal sealed class RecencyLists(PageMemory memory, SizeClasses classes)
         list.Newest = handle;
     }
 
+    /// <summary>Makes an entry the next newer one after another entry of its list, or the oldest entry if that handle is 0.</summary>
+    public void MoveAfter(uint handle, int sizeClass, uint older)
+    {
+        ref var header = ref memory.Header(handle);
+        ref var list = ref List(sizeClass, header.Segment);
+        Connect(ref list, header.Newer, header.Older);
+        Connect(ref list, older == 0 ? list.Oldest : memory.Header(older).Newer, handle);
+        Connect(ref list, handle, older);
+    }
+
     /// <summary>Reorders a list by the ticks of its entries' last uses. <paramref name="tick"/> is the shard's present tick.</summary>
     public void SortByAge(int sizeClass, Segment segment, uint tick)
     {

@@ -70,6 +70,18 @@ internal sealed class BucketChains(PagePool pool, int shard)
     /// <summary>Ensures that the next <see cref="TryAdd"/> to this chain needs no page; false if the pool has none.</summary>
     public bool TryReserve(int number) => _freeOverflow != 0 || !Last(ref Primary(number)).IsFull || TryAddOverflowPage();
 
+    public bool Contains(int number, uint handle)
+    {
+        for (ref var bucket = ref Primary(number); ; bucket = ref Overflow(bucket.Overflow))
+        {
+            var isFound = bucket.Handles[..].Contains(handle);
+            if (isFound || bucket.Overflow == 0)
+            {
+                return isFound;
+            }
+        }
+    }
+
     public ref Bucket Find(int number, uint handle, out int place)
     {
         ref var bucket = ref Primary(number);

@@ -192,6 +192,9 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
         bucket.Handles[place] = target;
     }
 
+    /// <summary>Whether the handle is still that of an entry with this hash. Reads no entry.</summary>
+    public bool Contains(ulong keyHash, uint handle) => Count > 0 && _chains.Contains(_layout.BucketOf(keyHash), handle);
+
     public void Remove(ulong keyHash, uint handle)
     {
         _chains.Remove(_layout.BucketOf(keyHash), handle);

@@ -85,7 +85,7 @@ internal struct MemoryReclaimer(StoreState state)
         var (richest, most) = (state.Shards[0], long.MinValue);
         foreach (var shard in state.Shards)
         {
-            var bytes = shard.Store.ContestedBytes;
+            var bytes = shard.Store.Evictor.HasBorrowingTombstones ? long.MaxValue : shard.Store.ContestedBytes;
             (richest, most) = bytes > most ? (shard, bytes) : (richest, most);
         }
 

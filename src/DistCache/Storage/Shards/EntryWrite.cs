@@ -35,6 +35,9 @@ internal ref struct EntryWrite(
     /// <summary>The entry comes from saved files, so it replaces the tombstone that its own eviction has left.</summary>
     public bool IsRestored;
 
+    /// <summary>The age of an entry that moves here from another node; null if the write counts as a use.</summary>
+    public EntryAge? Age;
+
     /// <summary>The first page of a large entry, while its pages belong to the writer; otherwise 0.</summary>
     public int Head;
 

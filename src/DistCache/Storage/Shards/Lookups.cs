@@ -60,6 +60,9 @@ internal interface IScanVisitor
 
     /// <summary>Whether the scan must fill in <see cref="StoredValue.Recency"/>.</summary>
     bool WantsRecency => false;
+
+    /// <summary>Whether the scan must fill in <see cref="StoredValue.Age"/>.</summary>
+    bool WantsAge => false;
 }
 
 /// <summary>Counters since the start, and the present memory use.</summary>

@@ -93,6 +93,11 @@ internal sealed class Shard
                 );
             }
 
+            if (write.Age is { } age && Store.Find(write.KeyHash, write.Key) is var stored and not 0)
+            {
+                Store.Ages.Set(stored, write.KeyHash, age);
+            }
+
             // The pages of a large entry belong to the shard from here on.
             (write.Held, write.Head, write.AddedBytes) = (write.Info.Version, 0, write.TotalBytes - replacedBytes);
             Store.Departures.LeaveTombstones(now);
@@ -153,6 +158,15 @@ internal sealed class Shard
             before = Store.InfoOf(handle);
             Store.Use(handle, lastAccess);
             return true;
+        }
+    }
+
+    public EntryAge? AgeOf(ulong keyHash, ReadOnlySpan<byte> key)
+    {
+        using (Lock.Change())
+        {
+            Store.SettleUses();
+            return Store.Find(keyHash, key) is var handle and not 0 ? Store.Ages.Of(handle) : null;
         }
     }
 
@@ -407,7 +421,16 @@ internal sealed class Shard
             return write.Info.IsTombstone;
         }
 
-        Store.Use(handle, write.Info.LastAccess);
+        if (write.Age is not { } age)
+        {
+            Store.Use(handle, write.Info.LastAccess);
+        }
+        else if (_memory.Header(handle).Shape.HasWindow)
+        {
+            StoredExpiration.Renew(_memory.Chunk(handle), _memory.Header(handle), write.Info.LastAccess);
+            Store.Ages.Lower(handle, write.KeyHash, age);
+        }
+
         return true;
     }
 

@@ -47,7 +47,8 @@ internal sealed class ShardEntries
                 ? new EvictionPolicy(Lists)
                 : new TinyLfuPolicy(Lists, new FrequencySketch(state.Pool, shard), Index, state.Climber);
         Departures = new EntryRemoval(state, this, counters);
-        Evictor = new Evictor(state, this, Index, Lists, Slabs, Policy, counters);
+        Ages = new EntryAges(this, _memory, state.Time);
+        Evictor = new Evictor(state, this, Index, Lists, Slabs, Policy, counters, eviction);
     }
 
     public int Count => Index.Count;
@@ -62,6 +63,8 @@ internal sealed class ShardEntries
 
     /// <summary>Removes entries that expire or are evicted.</summary>
     public EntryRemoval Departures { get; }
+
+    public EntryAges Ages { get; }
 
     /// <summary>Frees memory.</summary>
     public Evictor Evictor { get; }
@@ -240,10 +243,23 @@ internal sealed class ShardEntries
         }
     }
 
+    /// <summary>Returns the tick of a use.</summary>
+    private uint CountUse()
+    {
+        var tick = Tick;
+        _uses++;
+        if (Tick != tick)
+        {
+            Ages.Ticks.Advance();
+        }
+
+        return tick;
+    }
+
     private void SettleUse(uint handle, int sizeClass)
     {
         ref var header = ref _memory.Header(handle);
-        var usedAt = (uint)(_uses++ >> UsesPerTickShift);
+        var usedAt = CountUse();
         if (header.Shape.IsOnDisk)
         {
             // The entry keeps its place and its age. ValueLoader decides whether the value returns to memory.
@@ -325,22 +341,22 @@ internal sealed class ShardEntries
         ref var header = ref _memory.Header(handle);
         header.Segment = segment;
         _tally.Count(handle, sizeClass, 1);
-        header.UsedAt = (uint)(_uses++ >> UsesPerTickShift);
+        header.UsedAt = CountUse();
         if (segment == Segment.Window)
         {
             Policy.Added(handle, sizeClass, keyHash);
-            return;
+        }
+        else
+        {
+            Lists.AddNewest(handle, sizeClass, segment);
         }
 
-        Lists.AddNewest(handle, sizeClass, segment);
-        if (header.Shape.IsTombstone)
-        {
-            Evictor.DropTombstonesOverLimit();
-        }
-        else if (segment is not (Segment.Pinned or Segment.OnDisk))
+        if (segment is Segment.Protected or Segment.Presumed)
         {
             Policy.Count(handle);
         }
+
+        Evictor.DropTombstonesOverLimit();
     }
 
     /// <summary>Removes the entry from lists and counters and frees its memory, or leaves that to its last reader.</summary>

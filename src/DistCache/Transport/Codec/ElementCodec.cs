@@ -36,9 +36,18 @@ internal static class ElementCodec
             static (ref fields) => new RemainingTime(fields.ReadInt64OrNil() ?? Expiration.Never, fields.ReadInt64(), fields.ReadInt64())
         );
 
-    /// <summary>[key, version, remaining, flags, value]</summary>
-    public static ref BodyWriter Write(this ref BodyWriter writer, EntryRecord entry) =>
-        ref writer.Array(5).Write(entry.Key.Span).Write(entry.Version).Write(entry.Remaining).Write((int)entry.Flags).Value(entry.Value);
+    /// <summary>[key, version, remaining, flags, value], optionally followed by: [idle ms, frequency, segment]</summary>
+    public static ref BodyWriter Write(this ref BodyWriter writer, EntryRecord entry)
+    {
+        writer.Array(entry.Age is null ? 5 : 6);
+        writer.Write(entry.Key.Span).Write(entry.Version).Write(entry.Remaining).Write((int)entry.Flags).Value(entry.Value);
+        if (entry.Age is { } age)
+        {
+            writer.Array(3).Write(age.IdleMilliseconds).Write(age.Frequency).Write(age.Segment);
+        }
+
+        return ref writer;
+    }
 
     public static EntryRecord ReadEntry(this ref BodyReader reader) =>
         reader.ReadArray(
@@ -50,6 +59,9 @@ internal static class ElementCodec
                     (EntryFlags)fields.ReadUpTo(byte.MaxValue),
                     fields.ReadValue()
                 )
+                {
+                    Age = fields.HasOptional(MessagePackType.Array) ? fields.ReadArray(ReadAge) : null,
+                }
         );
 
     /// <summary>[[prefix, version], …]</summary>
@@ -149,6 +161,9 @@ internal static class ElementCodec
             IsClient = fields.ReadFlag(),
             Rules = fields.HasOptional(MessagePackType.Array) ? fields.ReadArray(ReadRules) : ServerRules.Default,
         };
+
+    private static EntryAge ReadAge(ref BodyReader fields) =>
+        new(fields.ReadUInt32(), (byte)fields.ReadUpTo(EntryAge.HighestFrequency), (byte)fields.ReadUpTo(byte.MaxValue));
 
     private static ServerRules ReadRules(ref BodyReader fields) =>
         new(fields.ReadInt32(), TimeSpan.FromMilliseconds(fields.ReadInt32()), fields.ReadBoolean());

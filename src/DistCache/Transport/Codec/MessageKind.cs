@@ -56,6 +56,8 @@ internal enum MessageKind : uint
     CompareReply = 53,
     Digest = 54,
     DigestReply = 55,
+    Moves = 56,
+    MovesReply = 57,
 
     // ChangeFormats
     Increment = 64,

@@ -61,7 +61,12 @@ internal sealed class CacheCluster : IDisposable
                 var tierDisk = hasTier && !node.IsClient ? new SimulatedTierDisk(node.Simulation, node.Life) : null;
                 var settings = new DistCacheOptions
                 {
-                    Cluster = { Name = "simulation", Role = node.IsClient ? ClusterRole.Client : ClusterRole.Server },
+                    Cluster =
+                    {
+                        Name = "simulation",
+                        Role = node.IsClient ? ClusterRole.Client : ClusterRole.Server,
+                        ReadinessWait = ReadinessWait,
+                    },
                     Replication = replication,
                     Persistence = { OnMissingMembers = OnMissingMembers, Folder = node.Number < disks ? "/saved" : null },
                     Memory = { SizeLimit = (forEntries + forNearCopies) * 8 / (hasObjects ? 7 : 8), Eviction = eviction },
@@ -110,6 +115,9 @@ internal sealed class CacheCluster : IDisposable
 
     /// <summary>The setting of the nodes that start from now on.</summary>
     public OnMissingMembers OnMissingMembers { get; set; }
+
+    /// <summary>The setting of the nodes that start from now on.</summary>
+    public TimeSpan ReadinessWait { get; set; }
 
     /// <summary>The memory of the nodes that start from now on, if it is not that of the first start.</summary>
     public long? NextSizeLimit { get; set; }

@@ -73,6 +73,7 @@ internal sealed class CacheProcess : IProcess
             {
                 Disk = disk,
                 TierDisk = tierDisk,
+                ReadinessWait = options.Cluster.ReadinessWait ?? TimeSpan.Zero,
                 StoreLayout = new StoreTestOptions(Shards: 1, HashSeed: 1),
             }
         );
@@ -123,6 +124,8 @@ internal sealed class CacheProcess : IProcess
 
     /// <summary>Its callers may begin.</summary>
     public bool HasStarted => _hasStarted.Task.IsCompletedSuccessfully;
+
+    public bool IsReady => HasStarted && Engine.Repair.Readiness.Obstacle is null;
 
     /// <summary>As a node of the first release, it does not know messages between members.</summary>
     public bool IsReleased { get; set; }
@@ -213,6 +216,7 @@ internal sealed class CacheProcess : IProcess
         Engine.Gate.Open();
         Started();
         _hasStarted.SetResult();
+        Time.Life.Node.Simulation.Observe(Engine.Repair.Readiness.RunAsync());
     }
 
     private void TraceKey(NodeIdentity from, PeerRequest request, PeerReply reply)

@@ -27,6 +27,10 @@ public sealed class ChurnSwarm
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Changes_OneAtATime_NoWriteFailsAndEveryReadIsAsPromised(SeedBatch batch) => Seeds.Run(batch, "churn");
 
+    /// <summary>With this seed the former primary changes its slot map after both new owners.</summary>
+    [Test]
+    public void Write_ThatOnlyNewOwnersAcknowledge_ReachesALateFormerOwner() => SwarmCatalog.Named("churn").Run(21_007, new Tally());
+
     internal static string Run(int seed) => Run(seed, hasTier: false);
 
     internal static string Run(int seed, bool hasTier)

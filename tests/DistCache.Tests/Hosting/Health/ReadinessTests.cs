@@ -1,9 +1,12 @@
 using System.Net;
 using System.Net.Sockets;
+using DistCache.Hosting;
 using DistCache.Tests.Membership;
+using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 
 namespace DistCache.Tests.Hosting;
 
@@ -188,6 +191,52 @@ internal sealed class ReadinessTests
         await server.StopAsync();
         await Wait.UntilAsync(async () => (await client.Services.HealthAsync(default)).Status == HealthStatus.Degraded);
         Assert.That((await ReadAsync(client)).Status, Is.EqualTo(HealthStatus.Healthy));
+    }
+
+    [Test]
+    public async Task Server_ThatJoinsAFilledCache_IsReadyOnlyWithItsEntries()
+    {
+        var first = await StartAsync([], static options => options.Cluster.Profile = ClusterProfile.Lan);
+        await WaitUntilReadyAsync(first);
+        await first.Services.GetRequiredService<IDistributedCache>().SetAsync("key", [1]);
+
+        var second = await StartAsync([first], static options => options.Cluster.Profile = ClusterProfile.Lan);
+        await WaitUntilReadyAsync(second);
+
+        var context = second.Services.GetRequiredService<Node>().Engine.Context;
+        Assert.That(context.Routing.Current.Owners, Has.Length.EqualTo(2));
+        Assert.That(context.Store.AgeOf("key"u8), Is.Not.Null);
+        Assert.That((await ReadAsync(first)).Status, Is.EqualTo(HealthStatus.Healthy));
+    }
+
+    [TestCase(true, null, "10.96.0.1", ExpectedResult = 240)]
+    [TestCase(true, null, null, ExpectedResult = 20)]
+    [TestCase(true, 0, "10.96.0.1", ExpectedResult = 0)]
+    [TestCase(true, 900, null, ExpectedResult = 900)]
+    [TestCase(false, null, "10.96.0.1", ExpectedResult = 0)]
+    public double Wait_FollowsThePlatform_UnlessItIsSet(bool isStrict, int? seconds, string? apiServer)
+    {
+        var options = new DistCacheOptions { Strict = isStrict, Cluster = { ReadinessWait = seconds * TimeSpan.FromSeconds(1) } };
+        return ReadinessCheck.WaitOf(options, name => name == "KUBERNETES_SERVICE_HOST" ? apiServer : null).TotalSeconds;
+    }
+
+    [TestCase(-1, true, "Cluster.ReadinessWait")]
+    [TestCase(7_201, true, "Cluster.ReadinessWait")]
+    [TestCase(60, false, "Cluster.ReadinessWait has no effect")]
+    public void Wait_OutOfRangeOrWithoutTheCheck_IsRefused(int seconds, bool hasCheck, string complaint)
+    {
+        using var services = new ServiceCollection()
+            .AddDistCache(options =>
+            {
+                (options.Strict, options.Secret, options.Cluster.Name, options.Cluster.Listen) = (true, Secret, "shop", "127.0.0.1:0");
+                (options.Cluster.ReadinessWait, options.Cluster.ReadinessCheck) = (TimeSpan.FromSeconds(seconds), hasCheck);
+            })
+            .BuildServiceProvider();
+
+        Assert.That(
+            () => services.GetRequiredService<IOptions<DistCacheOptions>>().Value,
+            Throws.TypeOf<OptionsValidationException>().With.Message.Contains(complaint)
+        );
     }
 
     private static Task<HealthReport> ReadAsync(IHost host) =>

@@ -123,7 +123,7 @@ internal sealed class MemoryPartsTests
     [Test]
     public void Sketch_CountsUsesAndForgetsThem()
     {
-        using var state = new StoreState(4 << 20, Eviction.Lfu, default, tombstoneLifetime: 0, now: 0);
+        using var state = new StoreState(4 << 20, Eviction.Lfu, default, tombstoneLifetime: 0, TimeProvider.System);
         var sketch = new FrequencySketch(state.Pool, 0);
         Assert.That(sketch.TryResize(1_000));
         for (var i = 0; i < 6; i++)
@@ -149,7 +149,7 @@ internal sealed class MemoryPartsTests
     {
         const int firstEntries = 1_000;
         const int lastEntries = 9_000;
-        using var state = new StoreState(4 << 20, Eviction.Lfu, default, tombstoneLifetime: 0, now: 0);
+        using var state = new StoreState(4 << 20, Eviction.Lfu, default, tombstoneLifetime: 0, TimeProvider.System);
         var sketch = new FrequencySketch(state.Pool, 0);
         Assert.That(sketch.TryResize(firstEntries));
         var keys = Enumerable.Range(1, 100).Select(i => 0x9E3779B97F4A7C15 * (ulong)i).ToArray();
@@ -193,7 +193,7 @@ internal sealed class MemoryPartsTests
     [Test]
     public void NoteOfAUse_ThatComesLate_TouchesNothingButLiveValuesOfItsShard()
     {
-        using var state = new StoreState(64 << 20, Eviction.Lru, new StoreTestOptions(2), tombstoneLifetime: 0, now: 0);
+        using var state = new StoreState(64 << 20, Eviction.Lru, new StoreTestOptions(2), tombstoneLifetime: 0, TimeProvider.System);
         var notes = new StripedReadBuffer();
         var own = new ShardEntries(state, 0, 64, Eviction.Lru, new ShardCounters(), notes);
         var other = new ShardEntries(state, 1, 64, Eviction.Lru, new ShardCounters(), new StripedReadBuffer());
@@ -224,7 +224,13 @@ internal sealed class MemoryPartsTests
     {
         const int count = 20_000;
         const int left = 100;
-        using var state = new StoreState(4 << 20, Eviction.Lru, new StoreTestOptions(1, HashSeed: 1), tombstoneLifetime: 0, now: 0);
+        using var state = new StoreState(
+            4 << 20,
+            Eviction.Lru,
+            new StoreTestOptions(1, HashSeed: 1),
+            tombstoneLifetime: 0,
+            TimeProvider.System
+        );
         var store = new ShardEntries(state, 0, 64, Eviction.Lru, new ShardCounters(), new StripedReadBuffer());
         using var change = state.Shards[0].Lock.Change();
         var handles = Enumerable.Range(0, count).Select(i => Put(store, state, $"key{i}")).ToArray();
@@ -240,7 +246,13 @@ internal sealed class MemoryPartsTests
     [TestCase(30_000, 2)]
     public void Visit_ShowsFewEntriesUnderOneHoldOfTheLock(int valueBytes, int most)
     {
-        using var state = new StoreState(64 << 20, Eviction.Lru, new StoreTestOptions(1, HashSeed: 1), tombstoneLifetime: 0, now: 0);
+        using var state = new StoreState(
+            64 << 20,
+            Eviction.Lru,
+            new StoreTestOptions(1, HashSeed: 1),
+            tombstoneLifetime: 0,
+            TimeProvider.System
+        );
         var shardLock = new SequenceLock();
         var store = new ShardEntries(state, 0, 64, Eviction.Lru, new ShardCounters(), new StripedReadBuffer());
         using var change = state.Shards[0].Lock.Change();
@@ -260,7 +272,7 @@ internal sealed class MemoryPartsTests
     [Test]
     public void FreedChunk_IsPoisonedWhileInvariantsAreChecked()
     {
-        using var state = new StoreState(64 << 20, Eviction.Lru, new StoreTestOptions(1), tombstoneLifetime: 0, now: 0);
+        using var state = new StoreState(64 << 20, Eviction.Lru, new StoreTestOptions(1), tombstoneLifetime: 0, TimeProvider.System);
         var store = new ShardEntries(state, 0, 64, Eviction.Lru, new ShardCounters(), new StripedReadBuffer());
         using var change = state.Shards[0].Lock.Change();
         Put(store, state, "keeps the page", value: new byte[200]);

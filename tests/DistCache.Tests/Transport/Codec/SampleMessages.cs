@@ -118,6 +118,9 @@ internal static class SampleMessages
         yield return new ReplicateRequest(Entry, Table, IsTemporary: false) { DropsOwnNearCopy = true };
         yield return new CompareRequest([], Table) { IgnoresEvicted = true };
         yield return new TransferRequest(Slots(), 7, 1 << 16) { SkipsValues = true };
+        yield return new TransferRequest(Slots(), 7, 1 << 16) { OnlyUrgent = true, Keys = [Bytes("key")] };
+        yield return new ReplicateRequest(Entry with { Age = new(uint.MaxValue, 15, 2) }, Table, IsTemporary: false);
+        yield return new MovesRequest(IsWaiting: true);
         yield return CompareAndSetRequest.IsAbsent(Bytes("key")) with
         {
             LeavesTombstone = true,
@@ -203,6 +206,9 @@ internal static class SampleMessages
 
     public static IEnumerable<PeerReply> Replies()
     {
+        yield return new MovesReply(Table, Slot.Count, long.MaxValue, IsReady: true, HasEntries: false, IsAskerReplacement: true);
+        yield return new CompareReply(IsOwner: true, [3]) { Fetching = Slots() };
+        yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: false) { Complete = Slots() };
         foreach (var reply in ReleasedReplies())
         {
             yield return reply;

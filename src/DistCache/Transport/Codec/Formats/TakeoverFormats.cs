@@ -29,27 +29,30 @@ internal static class TakeoverFormats
                     .Write((long)reply.TombstoneLifetime.TotalMilliseconds);
 
                 // The last fields are optional, and omitted if their lists are empty.
-                if (reply.Silent.Count + reply.Gaps.Count > 0)
+                if (reply.Silent.Count + reply.Gaps.Count > 0 || reply.Complete is not null)
                 {
                     writer.List(reply.Silent, WriteSilentOwner);
                 }
 
-                if (reply.Gaps.Count > 0)
+                if (reply.Gaps.Count > 0 || reply.Complete is not null)
                 {
                     writer.List(reply.Gaps, WriteGap).List(reply.Forgotten, WriteForgotten);
                 }
+
+                WriteIfAny(ref writer, reply.Complete);
             },
             read: ReadInventory
         ),
         MessageFormat.Request<TransferRequest>(
             MessageKind.Transfer,
             answeredBy: MessageKind.TransferReply,
-            write: (ref writer, request) =>
-                writer.Write(request.Slots).Write(request.Cursor).Write(request.MaximumBytes).Flag(request.SkipsValues),
+            write: WriteTransfer,
             read: (ref reader) =>
                 new(Slots: reader.ReadSlots(), Cursor: reader.ReadUInt64(), MaximumBytes: reader.ReadInt32())
                 {
                     SkipsValues = reader.ReadFlag(),
+                    OnlyUrgent = reader.ReadFlag(),
+                    Keys = reader.HasOptional(MessagePackType.Array) ? reader.ReadList(ElementCodec.ReadKey) : [],
                 }
         ),
         MessageFormat.Reply<TransferReply>(
@@ -78,8 +81,16 @@ internal static class TakeoverFormats
         ),
         MessageFormat.Reply<CompareReply>(
             MessageKind.CompareReply,
-            write: (ref writer, reply) => writer.Write(reply.IsOwner).List(reply.Lacking, (ref writer, position) => writer.Write(position)),
-            read: (ref reader) => new(IsOwner: reader.ReadBoolean(), Lacking: reader.ReadList((ref reader) => reader.ReadInt32()))
+            write: (ref writer, reply) =>
+            {
+                writer.Write(reply.IsOwner).List(reply.Lacking, (ref writer, position) => writer.Write(position));
+                WriteIfAny(ref writer, reply.Fetching);
+            },
+            read: (ref reader) =>
+                new(IsOwner: reader.ReadBoolean(), Lacking: reader.ReadList((ref reader) => reader.ReadInt32()))
+                {
+                    Fetching = ReadSlotsIfAny(ref reader),
+                }
         ),
         MessageFormat.Request<DigestRequest>(
             MessageKind.Digest,
@@ -95,6 +106,32 @@ internal static class TakeoverFormats
             MessageKind.DigestReply,
             write: (ref writer, reply) => writer.Write(reply.IsSameSlotMap).Write(reply.Differing),
             read: (ref reader) => new(IsSameSlotMap: reader.ReadBoolean(), Differing: reader.ReadSlots())
+        ),
+        MessageFormat.Request<MovesRequest>(
+            MessageKind.Moves,
+            answeredBy: MessageKind.MovesReply,
+            write: (ref writer, request) => writer.Write(request.IsWaiting),
+            read: (ref reader) => new(IsWaiting: reader.ReadBoolean())
+        ),
+        MessageFormat.Reply<MovesReply>(
+            MessageKind.MovesReply,
+            write: (ref writer, reply) =>
+                writer
+                    .Write(reply.SlotMapHash)
+                    .Write(reply.MovingSlots)
+                    .Write(reply.Progress)
+                    .Write(reply.IsReady)
+                    .Write(reply.HasEntries)
+                    .Write(reply.IsAskerReplacement),
+            read: (ref reader) =>
+                new(
+                    SlotMapHash: reader.ReadUInt64(),
+                    MovingSlots: (int)reader.ReadUpTo(Slot.Count),
+                    Progress: reader.ReadInt64(),
+                    IsReady: reader.ReadBoolean(),
+                    HasEntries: reader.ReadBoolean(),
+                    IsAskerReplacement: reader.ReadBoolean()
+                )
         ),
     ];
 
@@ -122,8 +159,32 @@ internal static class TakeoverFormats
         {
             Gaps = reader.ReadList(ReadGap, TransportLimits.MemberRecords),
             Forgotten = reader.HasOptional(MessagePackType.Array) ? reader.ReadList(ReadForgotten, (int)KeyShape.Named + 1) : [],
+            Complete = ReadSlotsIfAny(ref reader),
         };
     }
+
+    private static void WriteTransfer(ref BodyWriter writer, TransferRequest request)
+    {
+        writer.Write(request.Slots).Write(request.Cursor).Write(request.MaximumBytes);
+        if (request.OnlyUrgent || request.Keys.Count > 0)
+        {
+            writer.Write(request.SkipsValues).Write(request.OnlyUrgent).List(request.Keys, (ref writer, key) => writer.Write(key.Span));
+        }
+        else
+        {
+            writer.Flag(request.SkipsValues);
+        }
+    }
+
+    private static void WriteIfAny(ref BodyWriter writer, SlotSet? slots)
+    {
+        if (slots is not null)
+        {
+            writer.Write(slots);
+        }
+    }
+
+    private static SlotSet? ReadSlotsIfAny(ref BodyReader reader) => reader.HasOptional(MessagePackType.Binary) ? reader.ReadSlots() : null;
 
     private static void WriteDepartedMember(ref BodyWriter writer, DepartedMember member) =>
         writer.Array(2).Write(member.Identity).Write(member.Milliseconds);

@@ -1,0 +1,159 @@
+using DistCache.Diagnostics;
+using DistCache.Guarding;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Engine;
+
+/// <summary>
+/// Paces a deployment. A platform stops an old instance as soon as a new one is ready, and does not wait for the end of that stop. So a new
+/// server is ready only when it owns slots, and no server imports or hands off entries any more. Each entry then has all its copies. The
+/// wait happens once, and ends early wherever it could cause an outage.
+/// </summary>
+/// <param name="context">The node.</param>
+/// <param name="limit">The longest wait; zero for a node that does not wait.</param>
+/// <param name="readOwnMoves">Describes the moves of this node.</param>
+internal sealed class ReadinessWait(NodeContext context, TimeSpan limit, Func<MovesReply> readOwnMoves)
+{
+    private static readonly TimeSpan LongestStandstill = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
+
+    private readonly TimeProvider _time = context.SystemTime;
+    private readonly TaskCompletionSource _firstRound = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile string? _obstacle = limit > TimeSpan.Zero ? "The node asks the other servers whether entries must move." : null;
+
+    /// <summary>Why the node is not ready, and how much is left; null once the wait is over.</summary>
+    public string? Obstacle => _obstacle;
+
+    /// <summary>Completes when the node knows whether it must wait.</summary>
+    public Task FirstRound => _obstacle is null ? Task.CompletedTask : _firstRound.Task;
+
+    /// <summary>Waits until the node is ready or stops. Call it when all other conditions for readiness hold.</summary>
+    public async Task RunAsync()
+    {
+        if (_obstacle is null)
+        {
+            return;
+        }
+
+        try
+        {
+            await WaitAsync().ConfigureAwait(false);
+        }
+        finally
+        {
+            _obstacle = null;
+            _firstRound.TrySetResult();
+        }
+
+        AskAllAsync(context.Routing.Current, isWaiting: false).Forget();
+    }
+
+    private async Task WaitAsync()
+    {
+        var startedAt = _time.GetTimestamp();
+        var (progress, progressAt) = (new Dictionary<NodeIdentity, long>(), startedAt);
+        while (
+            context.Routing.Current is { View.Self.State: not MemberState.Leaving } routing
+            && !context.Tasks.Stopping.IsCancellationRequested
+        )
+        {
+            var others = await AskAllAsync(routing, isWaiting: true).ConfigureAwait(false);
+            Answer[] all = [new(routing.View.Self, readOwnMoves()), .. others];
+            if (!MustWaitFor(others, all) || DescribeRemaining(all, routing) is not { } remaining)
+            {
+                return;
+            }
+
+            progressAt = RecordProgress(all, progress) ? _time.GetTimestamp() : progressAt;
+            var left = limit - _time.GetElapsedTime(startedAt);
+            if (left <= TimeSpan.Zero)
+            {
+                Log.ReadinessWaitOver(context.Logger, limit.TotalSeconds, remaining);
+                return;
+            }
+
+            if (_time.GetElapsedTime(progressAt) >= LongestStandstill)
+            {
+                Log.ReadinessWaitStalled(context.Logger, LongestStandstill.TotalSeconds, remaining);
+                return;
+            }
+
+            _obstacle =
+                $"The node waits until the entries have moved. {remaining} "
+                + $"It is ready in at most {Math.Ceiling(left.TotalSeconds)} s (Cluster.ReadinessWait).";
+            _firstRound.TrySetResult();
+            await _time.DelayAsync(left < Interval ? left : Interval, CancellationToken.None).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>A server that does not answer may only be busy. It counts as ready and full until it is declared dead.</summary>
+    private static bool MustWaitFor(Answer[] others, Answer[] all) =>
+        others.Any(static other => other.Server.State != MemberState.Leaving && other.Moves is null or { IsReady: true })
+        && all.Any(static answer => answer.Moves is null or { HasEntries: true })
+        && !others.Any(static other => other.Moves is { IsAskerReplacement: true });
+
+    /// <summary>Null if nothing remains. The entries of a leaving server have moved when the imports of the others have ended.</summary>
+    private string? DescribeRemaining(Answer[] all, RoutingSnapshot routing)
+    {
+        if (routing.SelfIndex < 0)
+        {
+            return "It owns no slots yet.";
+        }
+
+        var staying = Array.FindAll(all, static answer => answer.Server.State != MemberState.Leaving);
+        var (own, moving) = (all[0].Moves!.MovingSlots, staying.Sum(static answer => answer.Moves?.MovingSlots ?? 0));
+        if (moving > 0)
+        {
+            return $"It has {own} slots left to move, and the other servers have {moving - own}.";
+        }
+
+        if (Array.Find(staying, static answer => answer.Moves is null) is { } silent)
+        {
+            return $"The server {silent.Server.Name} does not answer.";
+        }
+
+        var isAgreed = context.Routing.IsCurrent(routing) && staying.All(answer => answer.Moves!.SlotMapHash == routing.SlotMap.Hash);
+        return isAgreed && !routing.HasDeadOwners ? null : "The slot map is changing.";
+    }
+
+    private static bool RecordProgress(Answer[] all, Dictionary<NodeIdentity, long> known)
+    {
+        var hasAdvanced = false;
+        foreach (var (server, moves) in all)
+        {
+            if (moves is not null && moves.Progress > known.GetValueOrDefault(server.Record.Identity))
+            {
+                (known[server.Record.Identity], hasAdvanced) = (moves.Progress, true);
+            }
+        }
+
+        return hasAdvanced;
+    }
+
+    /// <summary>Nobody can reach a server that is held back, so it has no entries.</summary>
+    private Task<Answer[]> AskAllAsync(RoutingSnapshot routing, bool isWaiting) =>
+        Task.WhenAll(
+            routing.OtherServers.Where(static server => !server.IsHeldBack).Select(server => AskAsync(server, routing, isWaiting))
+        );
+
+    /// <summary>A server of an earlier release only says whether it still imports. That counts as progress.</summary>
+    private async Task<Answer> AskAsync(Member server, RoutingSnapshot routing, bool isWaiting)
+    {
+        var isOld = context.PeerClient.FeaturesOf(server)?.HasFlag(PeerFeatures.SelectiveTransfers) == false;
+        PeerRequest request = isOld ? new SlotInventoryRequest(routing.SlotMap.Hash) : new MovesRequest(isWaiting);
+        var reply = await context.PeerClient.SendAsync(server.Address, request, context.Replication.Timeout, default).ConfigureAwait(false);
+        if (reply is not SlotInventoryReply old)
+        {
+            return new(server, reply as MovesReply);
+        }
+
+        var (moving, progress) = old.IsImportComplete ? (0, 0) : (1, _time.GetTimestamp());
+        return new(server, new(old.SlotMapHash, moving, progress, IsReady: true, !old.Held.IsEmpty, IsAskerReplacement: false));
+    }
+
+    /// <param name="Server">A server.</param>
+    /// <param name="Moves">Null if it has not answered.</param>
+    private sealed record Answer(Member Server, MovesReply? Moves);
+}
