@@ -1,6 +1,8 @@
+using DistCache.Benchmarks.Fault.Deploy;
+
 namespace DistCache.Benchmarks.Fault;
 
-/// <summary>Each runs in the first of three network namespaces, where they can be had: there a link can be cut and the bytes of a node counted.</summary>
+/// <summary>Most run in the first of three network namespaces, if available: there links can be cut and their bytes counted.</summary>
 internal static class FaultCommands
 {
     public static readonly IReadOnlyDictionary<string, Action<Arguments>> All = new Dictionary<string, Action<Arguments>>
@@ -12,6 +14,8 @@ internal static class FaultCommands
         ["rolling"] = arguments => Place.RunThere("rolling", arguments, RollingNumbers.RunAsync),
         ["singleton"] = arguments => Place.RunThere("singleton", arguments, SingletonNumbers.RunAsync),
         ["tombstones"] = arguments => TombstoneNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
+        ["deploy"] = arguments => DeployNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
+        ["deploy-instance"] = DeployInstance.Serve,
         ["node"] = arguments => FaultNode.ServeAsync(arguments).GetAwaiter().GetResult(),
     };
 }

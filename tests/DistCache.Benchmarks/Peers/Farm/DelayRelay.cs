@@ -18,17 +18,27 @@ internal sealed partial class DelayRelay : IDisposable
     /// <summary>With so many chunks under way, the relay stops reading.</summary>
     private const int MaximumChunks = 4_096;
 
+    /// <summary>The same limit for one direction of an isolated connection: up to 16 MiB.</summary>
+    private const int MaximumIsolatedChunks = 256;
+
     private readonly TimeSpan _delay;
     private readonly ConcurrentBag<Socket> _sockets = [];
 
     /// <summary>All chunks have the same delay, so the oldest chunk is always due first.</summary>
     private readonly BlockingCollection<Chunk> _chunks = new(MaximumChunks);
+    private long _receivedBytes;
 
     public DelayRelay(TimeSpan delay)
     {
         _delay = delay;
-        StartThread(Deliver);
+        StartThread(() => Deliver(_chunks));
     }
+
+    /// <summary>Gives each direction of each connection a thread, so that a bulk transfer to a slow reader delays nothing else.</summary>
+    public bool IsolatesConnections { get; init; }
+
+    /// <summary>The sum of both directions of all connections.</summary>
+    public long ReceivedBytes => Interlocked.Read(ref _receivedBytes);
 
     /// <summary>Returns a new port that leads to the target.</summary>
     public int Forward(int targetPort)
@@ -56,8 +66,8 @@ internal sealed partial class DelayRelay : IDisposable
             var (source, target) = (Own(listener.Accept()), NewSocket());
             if (Try(() => target.Connect(IPAddress.Loopback, targetPort)))
             {
-                StartThread(() => Receive(source, target));
-                StartThread(() => Receive(target, source));
+                StartThread(() => Pump(source, target));
+                StartThread(() => Pump(target, source));
             }
             else
             {
@@ -67,20 +77,35 @@ internal sealed partial class DelayRelay : IDisposable
         }
     }
 
-    private void Receive(Socket source, Socket target)
+    private void Pump(Socket source, Socket target)
+    {
+        if (!IsolatesConnections)
+        {
+            Receive(source, target, _chunks);
+            return;
+        }
+
+        BlockingCollection<Chunk> chunks = new(MaximumIsolatedChunks);
+        StartThread(() => Deliver(chunks));
+        Try(() => Receive(source, target, chunks));
+        chunks.CompleteAdding();
+    }
+
+    private void Receive(Socket source, Socket target, BlockingCollection<Chunk> chunks)
     {
         int length;
         do
         {
             var bytes = ArrayPool<byte>.Shared.Rent(ChunkBytes);
             length = source.Receive(bytes, SocketFlags.None, out _);
-            _chunks.Add(new(target, bytes, length, Stopwatch.GetTimestamp()));
+            Interlocked.Add(ref _receivedBytes, length);
+            chunks.Add(new(target, bytes, length, Stopwatch.GetTimestamp()));
         } while (length > 0);
     }
 
-    private void Deliver()
+    private void Deliver(BlockingCollection<Chunk> chunks)
     {
-        foreach (var (target, bytes, length, received) in _chunks.GetConsumingEnumerable())
+        foreach (var (target, bytes, length, received) in chunks.GetConsumingEnumerable())
         {
             var rest = _delay - Stopwatch.GetElapsedTime(received);
             if (rest > TimeSpan.Zero)

@@ -1,0 +1,134 @@
+using System.Text.Json;
+using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Benchmarks.Fault.Deploy;
+
+internal enum DeployStep
+{
+    IsReady,
+    IsSettled,
+    Fill,
+    StartCalls,
+    StopCalls,
+    Check,
+}
+
+internal sealed record DeployOrder(DeployStep Step, int Owners = 0, int WritesPerSecond = 0, Dictionary<int, int>? Versions = null);
+
+/// <summary>An outdated entry is older than its last acknowledged write.</summary>
+internal sealed record CheckResult(int Keys, int Lost, int Outdated);
+
+/// <summary>An application with a Strict node. It answers each order of its input, and stops gracefully when the input ends.</summary>
+internal sealed class DeployInstance(IServiceProvider services, DeploySetup setup, int index)
+{
+    private const int BulkCallsAtOnce = 512;
+    private const int BulkBytesAtOnce = 4 << 20;
+
+    /// <summary>The fill and the check saturate the machine, so a call may time out.</summary>
+    private const int BulkAttempts = 10;
+
+    private readonly DistCacheCluster _cluster = services.GetRequiredService<DistCacheCluster>();
+    private readonly DeployEntries _entries = new(services.GetRequiredService<IDistributedCache>(), setup.ValueBytes);
+    private DeployCalls? _calls;
+
+    public static void Serve(Arguments arguments)
+    {
+        var (setup, index) = (new DeploySetup(arguments), arguments.Number("index", 0));
+        using var host = Build(arguments, setup, FaultNode.NameOf(index));
+        host.Start();
+        var instance = new DeployInstance(host.Services, setup, index);
+        while (Console.ReadLine() is { } line)
+        {
+            var answer = instance.DoAsync(JsonSerializer.Deserialize<DeployOrder>(line)!).GetAwaiter().GetResult();
+            Console.WriteLine(JsonSerializer.Serialize(answer));
+        }
+
+        host.StopAsync().GetAwaiter().GetResult();
+    }
+
+    private static IHost Build(Arguments arguments, DeploySetup setup, string name)
+    {
+        var builder = Host.CreateApplicationBuilder(new HostApplicationBuilderSettings { ContentRootPath = AppContext.BaseDirectory });
+        builder
+            .Logging.ClearProviders()
+            .SetMinimumLevel(LogLevel.Warning)
+            // Each probe of an instance that is not ready yet would be logged as an error.
+            .AddFilter(typeof(HealthCheckService).Namespace, LogLevel.None)
+            .AddConsole(static console => console.LogToStandardErrorThreshold = LogLevel.Trace)
+            .AddSimpleConsole(console => (console.SingleLine, console.TimestampFormat) = (true, $"HH:mm:ss.f '{name}' "));
+        builder.AddDistCache(options =>
+        {
+            (options.Strict, options.Secret) = (true, arguments.Text("secret", ""));
+            (options.Cluster.Name, options.Cluster.NodeName) = ("deploy", name);
+            (options.Cluster.Listen, options.Cluster.Advertise) = (arguments.Text("listen", ""), arguments.Text("advertise", ""));
+            options.Memory.SizeLimit = setup.SizeLimitBytes;
+            Array.ForEach(arguments.Text("seeds", "").Split(','), options.Cluster.Seeds.Add);
+        });
+        return builder.Build();
+    }
+
+    private async Task<object> DoAsync(DeployOrder order)
+    {
+        switch (order.Step)
+        {
+            case DeployStep.IsReady:
+                var checks = services.GetRequiredService<HealthCheckService>();
+                return (await checks.CheckHealthAsync(static check => check.Tags.Contains("ready"))).Entries.Single().Value.Status
+                    == HealthStatus.Healthy;
+            case DeployStep.IsSettled:
+                return _cluster.View.Members.Count(static member => member.ShareOfSlots > 0) == order.Owners
+                    && await _cluster.IsSafeToStopAsync();
+            case DeployStep.Fill:
+                return await ForOwnKeysAsync(number => _entries.WriteAsync(number, version: 0));
+            case DeployStep.StartCalls:
+                _calls = new(_entries, setup, index, order.WritesPerSecond);
+                return true;
+            case DeployStep.StopCalls:
+                return await _calls!.StopAsync();
+            case DeployStep.Check:
+                return await CheckAsync(order.Versions!);
+            default:
+                throw new ArgumentOutOfRangeException(nameof(order));
+        }
+    }
+
+    /// <summary>A later version than the acknowledged one is right too, because a write that failed may have been applied.</summary>
+    private async Task<CheckResult> CheckAsync(Dictionary<int, int> acknowledged)
+    {
+        var (lost, outdated) = (0, 0);
+        var keys = await ForOwnKeysAsync(async number =>
+        {
+            var version = await _entries.ReadVersionAsync(number);
+            Interlocked.Add(ref lost, version is null ? 1 : 0);
+            Interlocked.Add(ref outdated, version < acknowledged.GetValueOrDefault(number) ? 1 : 0);
+        });
+        return new(keys, lost, outdated);
+    }
+
+    /// <summary>Calls for the keys whose primary is this node, which saves a round trip for each key. Returns their number.</summary>
+    private async Task<int> ForOwnKeysAsync(Func<int, Task> call)
+    {
+        var (view, name) = (_cluster.View, FaultNode.NameOf(index));
+        int[] own = [.. Enumerable.Range(0, setup.Keys).Where(number => view.OwnersOf(DeployEntries.KeyOf(number))[0] == name)];
+        ParallelOptions options = new() { MaxDegreeOfParallelism = Math.Clamp(BulkBytesAtOnce / setup.ValueBytes, 1, BulkCallsAtOnce) };
+        await Parallel.ForAsync(0, own.Length, options, (i, _) => RetryAsync(call, own[i]));
+        return own.Length;
+    }
+
+    private static async ValueTask RetryAsync(Func<int, Task> call, int number)
+    {
+        for (var attempt = 1; ; attempt++)
+        {
+            try
+            {
+                await call(number);
+                return;
+            }
+            catch (DistCacheUnavailableException) when (attempt < BulkAttempts) { }
+        }
+    }
+}
