@@ -126,6 +126,9 @@ internal sealed class NodeProcess : IAsyncDisposable
     /// <summary>The status, a colon and the description.</summary>
     public async Task<string> HealthAsync() => (await AskAsync(Command.Health, [])).Values![0]!;
 
+    /// <inheritdoc cref="HealthAsync"/>
+    public async Task<string> ReadinessAsync() => (await AskAsync(Command.Readiness, [])).Values![0]!;
+
     /// <summary>Whether the partition has a permit of <see cref="CoordinationCommands.Limit"/> left.</summary>
     public async Task<bool> TryPermitAsync(string partition) => bool.Parse((await AskAsync(Command.Permit, [partition])).Values![0]!);
 

@@ -33,6 +33,9 @@ internal sealed record Command(long Id, string Verb, string[] Keys, string? Valu
     /// <summary>The status and the description of the health check.</summary>
     public const string Health = "health";
 
+    /// <summary>The status and the description of the readiness check, which must be turned on.</summary>
+    public const string Readiness = "readiness";
+
     /// <summary>Asks for one permit of a rate limit, in the partition that the key names.</summary>
     public const string Permit = "permit";
 

@@ -37,9 +37,12 @@ internal sealed class CoordinationCommands(IServiceProvider services, ChangeComm
                     : throw new InvalidOperationException("The lock is lost.");
             case Command.Owners:
                 return reply with { Values = [.. services.GetRequiredService<DistCacheCluster>().View.OwnersOf(command.Keys[0])] };
-            case Command.Health:
+            case Command.Health or Command.Readiness:
                 var checks = services.GetRequiredService<HealthCheckService>();
-                var health = (await checks.CheckHealthAsync(static check => check.Name != "distcache-ready")).Entries.Values.Single();
+                var report = await checks.CheckHealthAsync(check =>
+                    (check.Name == "distcache-ready") == (command.Verb == Command.Readiness)
+                );
+                var health = report.Entries.Values.Single();
                 return reply with { Values = [$"{health.Status}: {health.Description}"] };
             case Command.Permit:
                 using (var lease = await services.GetRequiredService<DistCacheRateLimiters>().AcquireAsync(Limit, command.Keys[0]))
