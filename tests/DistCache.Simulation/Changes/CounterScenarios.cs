@@ -67,6 +67,20 @@ public sealed class CounterScenarios
         Assert.That(Run(cluster, history.IncrementAsync(cluster.Nodes[0], 1)).Number, Is.EqualTo(1));
     }
 
+    [Test]
+    public void Increment_WithWriteAckAll_WaitsForTheSlowestReplica()
+    {
+        using var cluster = new CacheCluster(3, options: new ReplicationOptions { ReplicaCount = 2, WriteAck = WriteAck.All }).Form();
+        var history = new KeyHistory(cluster, "k");
+        var owners = cluster.OwnersOf("k", cluster.Nodes[0]);
+        var (primary, slow) = (owners[0], owners[2]);
+        cluster.Members.Network[primary.Address, slow.Address] = new Link(Second / 20, Second / 20);
+
+        Assert.That(Run(cluster, history.IncrementAsync(primary, 1)).Number, Is.EqualTo(1));
+
+        Assert.That(CacheCluster.CacheOf(slow).Store.VersionOf("k"u8), Is.EqualTo(CacheCluster.CacheOf(primary).Store.VersionOf("k"u8)));
+    }
+
     /// <summary>Each caller makes one change after another.</summary>
     private static void Load(CacheCluster cluster, TimeSpan time, int callersPerNode, Func<SimulatedNode, Task<ChangeReply>> change)
     {

@@ -1,5 +1,6 @@
 using System.Buffers;
 using DistCache.Entries;
+using DistCache.Simulation.Replication;
 using DistCache.Storage;
 using static DistCache.Simulation.Replication.CacheCluster;
 
@@ -62,14 +63,7 @@ public sealed class CommitStorageScenarios
         using var port = new PortCluster(new(2, clients: 1, sizeLimit: 2 << 20, eviction: Eviction.None));
         port.Ask("SETRANGE {k}a 199999 x");
         var replica = CacheOf(port.Replica);
-        for (var i = 0; i < 100; i++)
-        {
-            var version = new EntryVersion(replica.Clock.Next(), replica.Engine.Context.Routing.Current.Origin);
-            replica.Engine.Data.ReplicaWrites.Take(
-                new((byte[])[.. "{k}f"u8, (byte)i], version, RemainingTime.Unlimited, default, new byte[30_000]),
-                out _
-            );
-        }
+        Fill(replica);
 
         var reply = port.Ask("RENAME {k}a {k}b");
         Assert.That(replica.Store.VersionOf("{k}b"u8), Is.Default, "The replica must be full.");
@@ -79,6 +73,29 @@ public sealed class CommitStorageScenarios
 
         Assert.That(port.Ask("EXISTS {k}a", "EXISTS {k}b"), Is.EqualTo("1|0"));
         Assert.That(reply, Does.StartWith("OOM"));
+    }
+
+    [Test]
+    public void Rename_WithOneOfTwoReplicasFull_IsRefused()
+    {
+        using var port = new PortCluster(new(3, options: new() { ReplicaCount = 2 }, sizeLimit: 2 << 20, eviction: Eviction.None));
+        port.Ask("SETRANGE {k}a 199999 x");
+        Fill(CacheOf(port.Replica));
+
+        Assert.That(port.Ask("RENAME {k}a {k}b"), Does.StartWith("OOM"));
+        Assert.That(port.Ask("EXISTS {k}a", "EXISTS {k}b"), Is.EqualTo("1|0"));
+    }
+
+    private static void Fill(CacheProcess replica)
+    {
+        for (var i = 0; i < 100; i++)
+        {
+            var version = new EntryVersion(replica.Clock.Next(), replica.Engine.Context.Routing.Current.Origin);
+            replica.Engine.Data.ReplicaWrites.Take(
+                new((byte[])[.. "{k}f"u8, (byte)i], version, RemainingTime.Unlimited, default, new byte[30_000]),
+                out _
+            );
+        }
     }
 
     /// <summary>Stands in for a thread that runs just before the store gets the entries of a commit.</summary>

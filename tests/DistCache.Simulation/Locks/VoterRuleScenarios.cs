@@ -30,6 +30,24 @@ internal sealed class VoterRuleScenarios : MajorityScenario
         Assert.That(voter.Handle(renewal).Vote, Is.EqualTo(Vote.Abstains));
     }
 
+    /// <summary>The proposer may have missed a claim, and must still install its record on the next electorate.</summary>
+    [Test]
+    public void Promise_OfABallot_CarriesTheVotersRecords()
+    {
+        Form(servers: 3);
+        ExpectVoters(Nodes);
+        var voter = RuleOf(Nodes[0]).Voter;
+        var (id, electorate) = (voter.State.Self.Id, voter.State.Electorate!);
+        voter.Handle(
+            new VoteRequest(WitnessAction.Claim, id, electorate.Lineage, electorate.Number, Lock: 1, Holder: 2, Milliseconds: 1_000)
+        );
+        var records = voter.Read(withRecords: true).Records.ToArray();
+
+        var promise = (VoterState)voter.Handle(new ProposeRequest(id, electorate.Lineage, electorate.Number, new Ballot(100, id), []));
+
+        Assert.That(promise.Records.ToArray(), Is.Not.Empty.And.EqualTo(records));
+    }
+
     [Test]
     public void NewLineage_AfterAllVotersHaveGivenUp_IsHeldOffOnEveryServer()
     {

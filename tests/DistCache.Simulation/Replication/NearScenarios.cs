@@ -64,6 +64,22 @@ public sealed class NearScenarios
         Assert.That(Await(cluster, CacheCluster.CacheOf(holder).ReadAsync(Key)), Is.EqualTo((true, (int?)2)));
     }
 
+    [Test]
+    public void Read_AfterTheConnectionBrokeDuringADrop_ShowsTheAcknowledgedWrite()
+    {
+        using var cluster = Create(seed: 1).Form();
+        var (primary, holder) = Copy(cluster);
+        cluster.Members.Network.Loses = static message => message is StampedRequest { Request: DropRequest };
+        var write = CacheCluster.CacheOf(primary).WriteAsync(Key, 2);
+        cluster.Simulation.Run(TimeSpan.FromMilliseconds(5));
+
+        // Ending another life at the holder's address fails the open calls, while the holder keeps running.
+        cluster.Members.Network.End(new Life(holder, holder.Address), isMachineOff: false);
+
+        Assert.That(Await(cluster, write), Is.True);
+        Assert.That(Read(cluster, holder, Key, times: 1), Is.All.EqualTo(2));
+    }
+
     /// <summary>Leases are still asked for and granted. With a loss of 1 no member ever confirms a drop.</summary>
     [Test]
     public void Reads_WhileDropsAreLost_ShowEachAcknowledgedWrite([Range(1, 3)] int seed, [Values(0.3, 1)] double loss)

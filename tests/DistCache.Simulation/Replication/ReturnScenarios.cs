@@ -1,3 +1,5 @@
+using DistCache.Protocol;
+
 namespace DistCache.Simulation.Replication;
 
 /// <summary>What was removed, overwritten or has expired stays away, whoever was away when it went.</summary>
@@ -66,6 +68,33 @@ public sealed class ReturnScenarios
             var copies = cluster.Nodes.Count(node => CacheCluster.CacheOf(node).Held($"k{i}")?.Value == i);
             Assert.That(copies, Is.EqualTo(2), () => $"copies of k{i}. {cluster.Simulation.Describe()}");
         }
+    }
+
+    [Test]
+    public void SlidingUses_OfSeveralLostReports_AreAllToldLater()
+    {
+        using var cluster = new CacheCluster(2, keys: Keys).Form();
+        var owners = cluster.OwnersOf("k", cluster.Nodes[0]);
+        var (primary, replica) = (CacheCluster.CacheOf(owners[0]), CacheCluster.CacheOf(owners[1]));
+        string[] keys = [.. Enumerable.Range(0, Keys).Select(static i => $"{{k}}{i}")];
+        foreach (var key in keys)
+        {
+            Start(primary.WriteAsync(key, 1, new() { SlidingExpiration = TimeSpan.FromSeconds(40) }));
+        }
+
+        cluster.Simulation.Run(TimeSpan.FromSeconds(8));
+        cluster.Members.Network.Loses = static message => message is StampedRequest { Request: TouchRequest };
+        foreach (var key in keys)
+        {
+            Start(primary.UseAsync(key));
+            cluster.Simulation.Run(TimeSpan.FromSeconds(10) / Keys);
+        }
+
+        cluster.Members.Network.Loses = null;
+
+        // The window since the writes ends after 22 s, and the window since the first use after 30 s.
+        cluster.Simulation.Run(TimeSpan.FromSeconds(23));
+        Assert.That(keys.Select(key => replica.Held(key)?.Value), Is.All.EqualTo(1));
     }
 
     /// <summary>It stood still for longer than anybody remembers removals: what it holds is worth nothing.</summary>
