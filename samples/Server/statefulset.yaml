@@ -85,7 +85,7 @@ spec:
           volumeMounts: [{ name: data, mountPath: /data }]
           # The HTTP port opens after the join and the load of the files, which may take 11 minutes together.
           startupProbe:
-            httpGet: { path: /health/ready, port: http }
+            httpGet: { path: /health/live, port: http }
             periodSeconds: 5
             failureThreshold: 140
           readinessProbe:
