@@ -35,7 +35,7 @@ internal static class TombstoneNumbers
         var reading = node.Reading;
         Console.WriteLine(
             $"{keys:N0} keys set and removed under {reading.LimitBytes >> 20} MiB: {reading.Tombstones:N0} tombstones, at most {most / 1024.0 / 1024:F1} MiB"
-                + $" = {100.0 * most / reading.LimitBytes:F1} % of the budget (bound 10 %); {reading.UsedBytes / 1024.0 / 1024:F1} MiB in use."
+                + $" = {100.0 * most / reading.LimitBytes:F1} % of the budget (bound 75 %); {reading.UsedBytes / 1024.0 / 1024:F1} MiB in use."
         );
     }
 }

@@ -226,11 +226,11 @@ internal sealed partial class EntryStoreLimitTests
     }
 
     [Test]
-    public void Tombstones_OverATenthOfTheBudget_GoOldestFirstAndAreCounted()
+    public void Tombstones_OverATenthOfANearlyFullBudget_GoOldestFirstAndAreCounted()
     {
         const long budget = 4 << 20;
         using var tier = new EntryStore(budget, Eviction.Lru, _time, null, new StoreTestOptions(1));
-        tier.Put("value", 1, TierFace.Value(1_000));
+        tier.Put("value", 1, TierFace.Value(3 << 20));
         for (var i = 0; i < 20_000; i++)
         {
             tier.Put($"gone{i}", TierFace.Info(1, flags: EntryFlags.Tombstone), []);

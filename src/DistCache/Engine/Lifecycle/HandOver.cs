@@ -37,6 +37,9 @@ internal sealed class HandOver(NodeContext context, SlotHandoff handoff, Transfe
     /// <summary>Other members have all entries of this node.</summary>
     public bool IsComplete => _hasPeers && handoff.IsDone;
 
+    /// <summary>The entries that all their new owners have refused. This node has dropped them, so they are lost.</summary>
+    private long Refused => handoff.Refused - _refusedBefore;
+
     private TimeSpan Elapsed => context.SystemTime.GetElapsedTime(_startedAt);
 
     /// <summary>Begins to send the entries. Call it after the node has announced that it leaves, unless it keeps them on disk.</summary>
@@ -76,7 +79,7 @@ internal sealed class HandOver(NodeContext context, SlotHandoff handoff, Transfe
                 ? await handoff.SoleCopies.CountAsync(limit / 4 < LongestCount ? limit / 4 : LongestCount).ConfigureAwait(false)
                 : context.Store.Statistics.Entries;
         LogStop(routing, diskLog, areAllElsewhere: entries == 0);
-        entries += handoff.Refused - _refusedBefore;
+        entries += Refused;
         if (!_hasPeers || entries == 0)
         {
             return;
@@ -124,7 +127,7 @@ internal sealed class HandOver(NodeContext context, SlotHandoff handoff, Transfe
     {
         // The members that took the entries may have begun to leave since then.
         var hasHeirs = HasHeirs(routing);
-        var isHandedOver = hasHeirs ? IsComplete : _hasHandedOver && context.Store.Statistics.Entries == 0;
+        var isHandedOver = Refused == 0 && (hasHeirs ? IsComplete : _hasHandedOver && context.Store.Statistics.Entries == 0);
         var milliseconds = (_doneAfter ?? Elapsed).TotalMilliseconds;
         var outcome = isHandedOver
             ? string.Create(CultureInfo.InvariantCulture, $"It handed its entries over to the other nodes in {milliseconds:F0} ms.")
@@ -134,6 +137,11 @@ internal sealed class HandOver(NodeContext context, SlotHandoff handoff, Transfe
 
     private string DescribeRemaining(bool hasHeirs, DiskLog? diskLog, bool areAllElsewhere)
     {
+        if (Refused > 0)
+        {
+            return $"The other nodes have refused some of its entries ({Refused}).";
+        }
+
         var statistics = context.Store.Statistics;
         var count = statistics.Entries - statistics.Tombstones;
         var fate = diskLog switch

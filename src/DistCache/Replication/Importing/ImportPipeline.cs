@@ -131,7 +131,8 @@ internal sealed class ImportPipeline(RoutingSnapshot routing, SlotSet begun, Fun
                 return null;
             }
 
-            SlotSet slots = [.. candidates.Take(job.SlotsPerPart)];
+            // Sole copies may be a small share of the slots. Smaller parts spread them evenly over their holders.
+            SlotSet slots = [.. candidates.Take(rank <= Rank.SoleCopiesAsPrimary ? job.SlotsPerPart / 3 : job.SlotsPerPart)];
             var part = new ImportPart(job.Source, slots, slots.Intersect(begun), OnlyUrgent: rank == Rank.UrgentSoleCopies);
             _running.UnionWith(slots);
             job.RunningParts++;
@@ -144,27 +145,22 @@ internal sealed class ImportPipeline(RoutingSnapshot routing, SlotSet begun, Fun
         }
     }
 
-    /// <summary>Safe entries wait even if the members with sole copies are busy, because they would share the link.</summary>
+    /// <summary>Second copies wait until the first copies have arrived, because they would share the link.</summary>
     private (Job Job, Rank Rank, SlotSet Slots)? FindNextLocked()
     {
         var (jobs, atStaying) = (_jobs.FindAll(static job => !job.HasFailed), new SlotSet());
         jobs.FindAll(static job => !job.Source.IsLeaving).ForEach(job => atStaying.UnionWith(job.Remaining));
-        var doSoleCopiesWait = false;
-        foreach (var rank in Ranks.TakeWhile(rank => rank != Rank.Others || !doSoleCopiesWait))
+        var hasEarlierWork = false;
+        foreach (var rank in Ranks.TakeWhile(rank => rank <= Rank.SoleCopiesAsPrimary || !hasEarlierWork))
         {
             foreach (var job in jobs.OrderBy(static job => job.RunningParts))
             {
-                if (CandidatesLocked(job, rank, atStaying)?.Except(_running) is not { IsEmpty: false } slots)
-                {
-                    continue;
-                }
-
-                if (job.HasRoomFor(rank))
+                var candidates = CandidatesLocked(job, rank, atStaying);
+                hasEarlierWork |= candidates is { IsEmpty: false };
+                if (job.HasRoomFor(rank) && candidates?.Except(_running) is { IsEmpty: false } slots)
                 {
                     return (job, rank, slots);
                 }
-
-                doSoleCopiesWait = true;
             }
         }
 

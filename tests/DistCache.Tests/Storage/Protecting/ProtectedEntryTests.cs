@@ -234,9 +234,10 @@ internal sealed class ProtectedEntryTests(Eviction eviction)
     }
 
     [Test]
-    public void TombstonesOfTickets_StayWithinTheTenthOfAllTombstones()
+    public void TombstonesOfTickets_InANearlyFullStore_StayWithinTheTenthOfAllTombstones()
     {
         using var node = new ProtectedStore(eviction);
+        node.Store.Put("value", 1, new byte[Budget * 3 / 4]);
         for (var i = 0; i < 20_000; i++)
         {
             node.Remove($"{Ticket}{i}");

@@ -206,9 +206,6 @@ internal static class SampleMessages
 
     public static IEnumerable<PeerReply> Replies()
     {
-        yield return new MovesReply(Table, Slot.Count, long.MaxValue, IsReady: true, HasEntries: false, IsAskerReplacement: true);
-        yield return new CompareReply(IsOwner: true, [3]) { Fetching = Slots() };
-        yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: false) { Complete = Slots() };
         foreach (var reply in ReleasedReplies())
         {
             yield return reply;
@@ -277,6 +274,10 @@ internal static class SampleMessages
         yield return new RosterReply(Report with { Forgotten = new(1, 2, 3, ulong.MaxValue) });
         yield return new StatusReply(Bytes("{}"));
         yield return new AdminReply("why", Bytes("{}"));
+
+        yield return new MovesReply(Table, Slot.Count, long.MaxValue, IsReady: true, HasEntries: false, IsAskerReplacement: true);
+        yield return new CompareReply(IsOwner: true, [3]) { Fetching = Slots() };
+        yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: false) { Complete = Slots() };
     }
 
     public static IEnumerable<PeerRequest> ReleasedRequests()

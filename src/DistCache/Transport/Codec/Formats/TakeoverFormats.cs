@@ -47,13 +47,7 @@ internal static class TakeoverFormats
             MessageKind.Transfer,
             answeredBy: MessageKind.TransferReply,
             write: WriteTransfer,
-            read: (ref reader) =>
-                new(Slots: reader.ReadSlots(), Cursor: reader.ReadUInt64(), MaximumBytes: reader.ReadInt32())
-                {
-                    SkipsValues = reader.ReadFlag(),
-                    OnlyUrgent = reader.ReadFlag(),
-                    Keys = reader.HasOptional(MessagePackType.Array) ? reader.ReadList(ElementCodec.ReadKey) : [],
-                }
+            read: ReadTransfer
         ),
         MessageFormat.Reply<TransferReply>(
             MessageKind.TransferReply,
@@ -174,6 +168,24 @@ internal static class TakeoverFormats
         {
             writer.Flag(request.SkipsValues);
         }
+    }
+
+    private static TransferRequest ReadTransfer(ref BodyReader reader)
+    {
+        var request = new TransferRequest(Slots: reader.ReadSlots(), Cursor: reader.ReadUInt64(), MaximumBytes: reader.ReadInt32())
+        {
+            SkipsValues = reader.ReadFlag(),
+        };
+        if (!reader.HasOptional(MessagePackType.Boolean))
+        {
+            return request;
+        }
+
+        return request with
+        {
+            OnlyUrgent = reader.ReadBoolean(),
+            Keys = reader.HasOptional(MessagePackType.Array) ? reader.ReadList(ElementCodec.ReadKey) : [],
+        };
     }
 
     private static void WriteIfAny(ref BodyWriter writer, SlotSet? slots)
