@@ -3,12 +3,12 @@ namespace DistCache.Simulation.Replication;
 /// <summary>Several nodes keep writing one key, so owners often refuse a version because they have a higher one.</summary>
 public sealed class ContendedWriteScenarios
 {
-    /// <summary>A write that all other owners have refused tries a new version, instead of waiting for the suspended owner.</summary>
+    /// <summary>A write that all other owners have refused must not wait for the suspended owner, nor for a pause of its rivals.</summary>
     [Test]
-    public void Writes_WhileAnOwnerIsSuspended_AreAllAcknowledged([Range(0, 2)] int owner)
+    public void Writes_WhileAnOwnerIsSuspended_AreAllAcknowledged([Range(0, 2)] int owner, [Range(1, 4)] int seed)
     {
         var options = new ReplicationOptions { ReplicaCount = 2, WriteAck = WriteAck.All };
-        using var cluster = new CacheCluster(6, keys: 1, options: options, profile: ClusterProfile.Lan)
+        using var cluster = new CacheCluster(6, seed, keys: 1, options: options, profile: ClusterProfile.Lan)
         {
             OperationsPerFourWrites = 4,
         }.Form();

@@ -368,14 +368,15 @@ internal sealed class ReplicaWriteHandler(
         var missesOwner = _routingManager.HasOwnerReturned(routing, slot);
         var isKnownToPrimary = request.IsKnownToPrimary && request.SlotMapHash == routing.SlotMap.Hash;
         var dropped = nearDirectory.DropAsync(writer.Entry.Key.Span, slot, isLeading: !isKnownToPrimary);
-        if (applied != ApplyOutcome.Applied)
+        var isSuperseded = applied == ApplyOutcome.Older;
+        if (applied != ApplyOutcome.Applied && !(isSuperseded && NeedsTemporaryReplica(writer.Entry, held, needed, routing)))
         {
             // The writer accepts a higher version in place of its own as soon as the needed owners have one. That may leave out a replica.
-            var skipsOwners = applied == ApplyOutcome.Older && needed < routing.SlotMap.OwnerCount;
+            var skipsOwners = isSuperseded && needed < routing.SlotMap.OwnerCount;
             await (skipsOwners ? RevokeUnreachedAsync(writer) : Task.CompletedTask).ConfigureAwait(false);
             await dropped.ConfigureAwait(false);
             _clock.TryMerge(held.Clock);
-            return applied == ApplyOutcome.Older
+            return isSuperseded
                 ? new WriteReply(WriteOutcome.Older, routing.SlotMap.Hash, needed, 1)
                 : new WriteReply(WriteOutcome.TooLarge, routing.SlotMap.Hash, 0, 0);
         }
@@ -384,7 +385,7 @@ internal sealed class ReplicaWriteHandler(
         await writer.WaitAsync(needed).ConfigureAwait(false);
         await RevokeUnreachedAsync(writer).ConfigureAwait(false);
         await dropped.ConfigureAwait(false);
-        _clock.TryMerge(writer.Newer.Clock);
+        _clock.TryMerge(Math.Max(held.Clock, writer.Newer.Clock));
         var stored = writer.Stored + writer.Ahead.Count;
         if (
             _routingManager.Current.SlotMap is var slotMap
@@ -413,11 +414,24 @@ internal sealed class ReplicaWriteHandler(
         // A member that failed during the write is no longer reachable, and not needed either.
         needed = Needed(routing, request.Ack);
         var outcome =
-            writer.Newer > request.Version ? WriteOutcome.Older
+            isSuperseded || writer.Newer > request.Version ? WriteOutcome.Older
             : stored >= needed ? WriteOutcome.Acknowledged
             : writer.CannotReachQuorum ? WriteOutcome.TooLarge
             : WriteOutcome.Unavailable;
         return new WriteReply(outcome, routing.SlotMap.Hash, needed, stored) { Cause = writer.Cause };
+    }
+
+    /// <summary>
+    /// Whether a write that a later write has superseded here must be copied nevertheless, because too few owners answer to confirm that
+    /// to its writer. While the key is written continuously, each new version of that writer would be superseded too.
+    /// </summary>
+    private bool NeedsTemporaryReplica(EntryRecord entry, EntryVersion held, int needed, RoutingSnapshot routing)
+    {
+        var owners = routing.SlotMap.Owners(Slot.Of(entry.Key.Span)).ToArray().Select(index => routing[index]);
+        var answering = owners.Count(owner =>
+            routing.IsSelf(owner) || (_peerClient.IsUsable(owner) && stalled.WatchOf(owner, routing) is not { IsPassedOver: true })
+        );
+        return answering < needed && IsUnderWay(entry) && !routing.IsChange(held);
     }
 
     /// <summary>Prepares the copies of an entry that this node coordinates. The entry's bytes are copied.</summary>
