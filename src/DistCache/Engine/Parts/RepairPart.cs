@@ -131,7 +131,13 @@ internal sealed class RepairPart
             return null;
         }
 
-        return routing.OwnSlots().Except(routing.Import.PendingSlots().Except(_copies.Lagging.CompleteSlots.Current));
+        SlotSet atLeaving = [];
+        foreach (var server in routing.OtherServers.Where(static server => server.State == MemberState.Leaving))
+        {
+            atLeaving.UnionWith(routing.Import.RemainingAt(server.Name) ?? SlotSet.All());
+        }
+
+        return routing.OwnSlots().Except(atLeaving.Except(_copies.Lagging.CompleteSlots.Current));
     }
 
     private MovesReply AnswerMoves(NodeIdentity from, MovesRequest request, RequestGuards guards) =>

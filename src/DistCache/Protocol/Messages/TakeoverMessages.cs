@@ -41,7 +41,7 @@ internal sealed record SlotInventoryReply(
     /// <summary>What the sender has forgotten since the earliest of the <see cref="Gaps"/> began.</summary>
     public IReadOnlyList<ForgottenSlots> Forgotten { get; init; } = [];
 
-    /// <summary>The slots of which the sender has all entries. Null unless the sender stays while another server leaves.</summary>
+    /// <summary>The sender's slots for which it needs no leaving server. Null unless it stays while another server leaves.</summary>
     public SlotSet? Complete { get; init; }
 }
 

@@ -57,6 +57,17 @@ internal sealed class ImportPipeline(RoutingSnapshot routing, SlotSet begun, Fun
         Others,
     }
 
+    public bool HasSoleCopies
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _jobs.Exists(job => job.Source.IsLeaving && !job.Remaining.Except(_safe).IsEmpty);
+            }
+        }
+    }
+
     private SlotSet Led => field ??= [.. SlotSet.All().Where(slot => routing.SlotMap.Owners(slot)[0] == routing.SelfIndex)];
 
     /// <summary>Records that a staying member has all entries of these slots.</summary>
@@ -131,8 +142,7 @@ internal sealed class ImportPipeline(RoutingSnapshot routing, SlotSet begun, Fun
                 return null;
             }
 
-            // Sole copies may be a small share of the slots. Smaller parts spread them evenly over their holders.
-            SlotSet slots = [.. candidates.Take(rank <= Rank.SoleCopiesAsPrimary ? job.SlotsPerPart / 3 : job.SlotsPerPart)];
+            SlotSet slots = [.. ChooseSlots(candidates, rank, job.SlotsPerPart)];
             var part = new ImportPart(job.Source, slots, slots.Intersect(begun), OnlyUrgent: rank == Rank.UrgentSoleCopies);
             _running.UnionWith(slots);
             job.RunningParts++;
@@ -144,6 +154,18 @@ internal sealed class ImportPipeline(RoutingSnapshot routing, SlotSet begun, Fun
             return (job, part);
         }
     }
+
+    /// <summary>
+    /// Sole copies may be a small share of the slots, and smaller parts spread them evenly over their holders. A replica begins with the
+    /// slots that their primaries reach last.
+    /// </summary>
+    private static IEnumerable<Slot> ChooseSlots(SlotSet candidates, Rank rank, int count) =>
+        rank switch
+        {
+            Rank.Others => candidates.Take(count),
+            Rank.SoleCopiesAsReplica => candidates.TakeLast(count / 3),
+            _ => candidates.Take(count / 3),
+        };
 
     /// <summary>Second copies wait until the first copies have arrived, because they would share the link.</summary>
     private (Job Job, Rank Rank, SlotSet Slots)? FindNextLocked()

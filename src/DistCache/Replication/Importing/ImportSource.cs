@@ -19,6 +19,9 @@ internal sealed class ImportSource(NodeContext context, Member member, RoutingSn
     /// <summary>How often in succession the member has answered with another slot map.</summary>
     public int Disagreements { get; set; }
 
+    /// <summary>The request for the first batch has ended.</summary>
+    public bool HasFirstBatch { get; set; }
+
     /// <summary>The last request has failed. Until a batch arrives, the member's hand-off sends the entries instead.</summary>
     public bool HasFailed { get; set; }
 

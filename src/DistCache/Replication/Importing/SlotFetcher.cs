@@ -15,6 +15,9 @@ internal sealed class SlotFetcher(NodeContext context, ReplicaWriteHandler repli
     /// <summary>Owners tell each other one use in each tenth of a sliding window, so a smaller difference is normal.</summary>
     private const int PartsOfWindow = 10;
 
+    /// <summary>Scanning, sending and decoding a listed key costs several times as much as looking it up here.</summary>
+    private const int ListingCostPerLookup = 4;
+
     private static readonly TimeSpan PauseInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly ImportPace _pace = new(context.Time, Environment.ProcessorCount);
@@ -75,7 +78,7 @@ internal sealed class SlotFetcher(NodeContext context, ReplicaWriteHandler repli
             var startedAt = context.Time.GetTimestamp();
             ReadOnlyMemory<byte>[] keys = [.. page.Entries.Where(IsLacking).Select(static entry => entry.Key.ToArray())];
             page.Release();
-            await RestAsync(part.Source, context.Time.GetElapsedTime(startedAt)).ConfigureAwait(false);
+            await RestAsync(part.Source, ListingCostPerLookup * context.Time.GetElapsedTime(startedAt)).ConfigureAwait(false);
             if (!await TryFetchKeysAsync(part, keys).ConfigureAwait(false))
             {
                 return false;

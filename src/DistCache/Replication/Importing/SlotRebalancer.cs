@@ -33,6 +33,11 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
 
     private static readonly TimeSpan FailureDelay = TimeSpan.FromSeconds(1);
 
+    private static readonly TimeSpan SafeSlotsInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>The longest time for which the imports from staying members wait for those from leaving members to begin.</summary>
+    private static readonly TimeSpan HeadStart = TimeSpan.FromSeconds(3);
+
     /// <summary>After this time without a batch the holders send their entries themselves. It outlasts the import's own pause.</summary>
     private static readonly TimeSpan LongestStandstill = ImportPause.Longest + TimeSpan.FromSeconds(1);
 
@@ -64,6 +69,7 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
         pipeline.NoteSafe(lagging.CompleteSlots.Current);
         ImportSource[] sources = [.. routing.OtherServers.Select(member => new ImportSource(context, member, routing))];
         _sources = context.Routing.Current.Epoch == routing.Epoch ? sources : _sources;
+        context.Tasks.Run(nameof(SlotRebalancer), () => FollowSafeSlotsAsync(sources, pipeline));
         var firstBatches = Enumerable.Range(0, ConcurrentFirstBatches).Select(static _ => new TurnQueue()).ToArray();
         await Task.WhenAll(sources.Select((source, i) => ImportAsync(source, pipeline, firstBatches[i % firstBatches.Length])))
             .ConfigureAwait(false);
@@ -71,6 +77,19 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
         {
             lagging.HaveImported(routing);
             Log.ImportComplete(context.Logger, routing.SlotMap.Hash, context.Time.GetElapsedTime(started).TotalMilliseconds);
+        }
+    }
+
+    /// <summary>The other owners fetch sole copies too. What they have fetched is no longer urgent here.</summary>
+    private async Task FollowSafeSlotsAsync(ImportSource[] sources, ImportPipeline pipeline)
+    {
+        while (Array.Exists(sources, static source => source is { IsLeaving: true, IsWanted: true, Routing.Import.IsComplete: false }))
+        {
+            await Task.Delay(SafeSlotsInterval, context.Time).ConfigureAwait(false);
+            foreach (var staying in sources.Where(source => source is { IsLeaving: false, IsWanted: true } && pipeline.HasSoleCopies))
+            {
+                pipeline.NoteSafe((await sync.AskAsync(staying.Member, staying.Routing).ConfigureAwait(false))?.Complete ?? []);
+            }
         }
     }
 
@@ -146,6 +165,8 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
         // A small cache, or the difference after a short pause, fits into one batch.
         if (!await firstBatches.RunAsync(() => fetcher.TryFetchAtOnceAsync(source, wanted)).ConfigureAwait(false))
         {
+            source.HasFirstBatch = true;
+            await LetLeavingSourcesBeginAsync(source).ConfigureAwait(false);
             return !source.HasFailed
                 && await pipeline.TryImportAsync(source, wanted).ConfigureAwait(false)
                 && await TryAwaitCheckAsync(source).ConfigureAwait(false);
@@ -153,6 +174,18 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
 
         await AskAgainForGapsAsync(source).ConfigureAwait(false);
         return true;
+    }
+
+    /// <summary>A running part is not interrupted, so the pipeline must know of the sole copies before it begins with others.</summary>
+    private async Task LetLeavingSourcesBeginAsync(ImportSource source)
+    {
+        while (!source.IsLeaving && context.Time.GetElapsedTime(source.StartedAt) < HeadStart && Array.Exists(_sources, IsAwaited))
+        {
+            await Task.Delay(RetryDelay, context.Time).ConfigureAwait(false);
+        }
+
+        static bool IsAwaited(ImportSource other) =>
+            other is { IsLeaving: true, HasFirstBatch: false } && other.Routing.Import.RemainingAt(other.Member.Name) is { IsEmpty: false };
     }
 
     private async Task<bool> TryFetchAsync(ImportPart part)

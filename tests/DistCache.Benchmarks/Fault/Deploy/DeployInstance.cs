@@ -25,7 +25,7 @@ internal sealed record CheckResult(int Keys, int Lost, int Outdated);
 /// <summary>An application with a Strict node. It answers each order of its input, and stops gracefully when the input ends.</summary>
 internal sealed class DeployInstance(IServiceProvider services, DeploySetup setup, int index)
 {
-    private const int BulkCallsAtOnce = 512;
+    private const int BulkCallsAtOnce = 256;
     private const int BulkBytesAtOnce = 4 << 20;
 
     /// <summary>The fill and the check saturate the machine, so a call may time out.</summary>
@@ -83,7 +83,7 @@ internal sealed class DeployInstance(IServiceProvider services, DeploySetup setu
                 return _cluster.View.Members.Count(static member => member.ShareOfSlots > 0) == order.Owners
                     && await _cluster.IsSafeToStopAsync();
             case DeployStep.Fill:
-                return await ForOwnKeysAsync(number => _entries.WriteAsync(number, version: 0));
+                return await FillAsync();
             case DeployStep.StartCalls:
                 _calls = new(_entries, setup, index, order.WritesPerSecond);
                 return true;
@@ -94,6 +94,13 @@ internal sealed class DeployInstance(IServiceProvider services, DeploySetup setu
             default:
                 throw new ArgumentOutOfRangeException(nameof(order));
         }
+    }
+
+    private async Task<int> FillAsync()
+    {
+        ParallelOptions options = new() { MaxDegreeOfParallelism = Math.Clamp(BulkBytesAtOnce / setup.ValueBytes, 1, BulkCallsAtOnce) };
+        await Parallel.ForAsync(0, setup.Keys, options, (i, _) => RetryAsync(number => _entries.WriteAsync(number, version: 0), i));
+        return setup.Keys;
     }
 
     /// <summary>A later version than the acknowledged one is right too, because a write that failed may have been applied.</summary>
@@ -114,8 +121,11 @@ internal sealed class DeployInstance(IServiceProvider services, DeploySetup setu
     {
         var (view, name) = (_cluster.View, FaultNode.NameOf(index));
         int[] own = [.. Enumerable.Range(0, setup.Keys).Where(number => view.OwnersOf(DeployEntries.KeyOf(number))[0] == name)];
-        ParallelOptions options = new() { MaxDegreeOfParallelism = Math.Clamp(BulkBytesAtOnce / setup.ValueBytes, 1, BulkCallsAtOnce) };
-        await Parallel.ForAsync(0, own.Length, options, (i, _) => RetryAsync(call, own[i]));
+        foreach (var number in own)
+        {
+            await RetryAsync(call, number);
+        }
+
         return own.Length;
     }
 

@@ -40,9 +40,12 @@ internal sealed class DeployNumbers(DeploySetup setup, DeployPlatform platform)
 
     private async Task FillAsync()
     {
-        await Task.WhenAll(Enumerable.Range(0, setup.Nodes).Select(_ => platform.Start().WaitUntilAsync(new(DeployStep.IsReady))));
+        var instances = Enumerable.Range(0, setup.Nodes).Select(_ => platform.Start()).ToList();
+        await Task.WhenAll(instances.Select(static instance => instance.WaitUntilAsync(new(DeployStep.IsReady))));
         await platform.SettleAsync();
-        RequireAllKeys((await platform.AskAllAsync<int>(new(DeployStep.Fill))).Sum());
+
+        // One writer is enough to saturate a small machine.
+        RequireAllKeys(await instances[0].AskAsync<int>(new(DeployStep.Fill)));
         await platform.SettleAsync();
     }
 
