@@ -85,11 +85,29 @@ internal sealed class MoveScenarios
         farm.Run(seconds: 4);
         var key = Keys("huge", 100).First(key => farm.Cluster.OwnersOf(key, farm[0])[0] == farm[0]);
         Assert.That(farm.Await([CacheOf(farm[0]).WriteAsync(key, 1, valueBytes: 2 << 20)]), Is.All.True);
-        CacheOf(farm[0]).Intercept = static request => request is TransferRequest ? new(FaultKind.Failed, "It is busy.") : null;
 
         farm.Stop(farm[0], graceSeconds: 30);
         farm.AwaitEnd(farm[0]);
 
+        Assert.That(farm.HasLogged(108), farm.Simulation.Describe);
+    }
+
+    [Test]
+    public void Stop_BeforeAReturnedOwnerHasCaughtUp_WarnsOfTheWritesThatItLacks()
+    {
+        using var farm = new MovingCluster(2);
+        farm[0].Pause();
+        farm.Run(seconds: 15);
+        var keys = farm.Write(Keys("page", 3_000));
+        farm.SlowDown();
+        farm[0].Resume();
+        farm.Run(seconds: 3);
+        CacheOf(farm[1]).ShutdownTimeout = TimeSpan.FromSeconds(2);
+
+        farm.Stop(farm[1], graceSeconds: 30);
+        farm.AwaitEnd(farm[1]);
+
+        Assert.That(farm.CountLost(keys), Is.Positive);
         Assert.That(farm.HasLogged(108), farm.Simulation.Describe);
     }
 

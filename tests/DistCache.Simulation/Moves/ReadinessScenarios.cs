@@ -78,6 +78,18 @@ internal sealed class ReadinessScenarios
     }
 
     [Test]
+    public void Replacement_ThatNeverAsks_StillFillsTheVacancy()
+    {
+        using var farm = Filled();
+        farm[1].Crash();
+        farm.Run(seconds: 1);
+        farm.Cluster.ReadinessWait = TimeSpan.Zero;
+        farm.SecondsUntilReady(farm.Start());
+        farm.Cluster.ReadinessWait = TimeSpan.FromMinutes(4);
+        Assert.That(farm.SecondsUntilReady(farm.Start()), Is.GreaterThan(ImportSeconds));
+    }
+
+    [Test]
     public void Server_ThatWaitedBeforeACrash_IsNotItsReplacement()
     {
         using var farm = Filled();

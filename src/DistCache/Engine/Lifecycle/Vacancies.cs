@@ -39,6 +39,7 @@ internal sealed class Vacancies(TimeProvider time)
 
             _followed = view;
             _open.RemoveAll(vacancy => IsOver(vacancy.At) || TryFillByNameLocked(vacancy.Crashed, view));
+            _open.RemoveAll(vacancy => TryFillByNewcomerLocked(vacancy.Before, view));
         }
     }
 
@@ -48,13 +49,6 @@ internal sealed class Vacancies(TimeProvider time)
         lock (_lock)
         {
             _ = isWaiting ? _waiting.Add(server) : _waiting.Remove(server);
-            _open.RemoveAll(vacancy => IsOver(vacancy.At));
-            var filled = _open.FindIndex(vacancy => vacancy.Before?.Find(server.Name)?.Record.Identity != server);
-            if (isWaiting && filled >= 0 && _replacements.Add(server))
-            {
-                _open.RemoveAt(filled);
-            }
-
             return _replacements.Contains(server);
         }
     }
@@ -73,11 +67,19 @@ internal sealed class Vacancies(TimeProvider time)
         _lastAlive.Remove(identity, out var lastAlive);
 
         // A server that was not ready yet, or was stopping, got no requests. So the application does not miss it.
-        if (!_waiting.Remove(identity) && before.State != MemberState.Leaving && now?.State != MemberState.Left)
+        if (!_waiting.Remove(identity) && before is { IsSettled: true, State: not MemberState.Leaving } && now?.State != MemberState.Left)
         {
             _open.Add((identity, lastAlive, time.GetTimestamp()));
         }
     }
+
+    private bool TryFillByNewcomerLocked(MembershipView? before, MembershipView view) =>
+        before is not null
+        && view.Servers.Any(server =>
+            server.IsLive
+            && before.Find(server.Name)?.Record.Identity != server.Record.Identity
+            && _replacements.Add(server.Record.Identity)
+        );
 
     /// <summary>The server has restarted under its name, or was only paused.</summary>
     private bool TryFillByNameLocked(NodeIdentity crashed, MembershipView view)

@@ -38,7 +38,7 @@ internal sealed class RepairPart
         _rebalancer = new SlotRebalancer(context, _fetcher, _copies.SlotSync, _copies.Lagging);
         _transfers = new TransferResponder(context, _copies.Outdated);
         _outdatedRemover = new OutdatedCopyRemover(context, _copies.Lagging, _copies.Outdated, _copies.SlotSync);
-        var soleCopies = new SoleCopies(context, _copies.SlotSync);
+        var soleCopies = new SoleCopies(context, _copies.SlotSync, _copies.Lagging, _copies.Hints);
         Handoff = new SlotHandoff(context, _copies.SlotSync, _copies.Outdated, soleCopies, _copies.Stable);
         _splitBrain = new SplitBrainResolver(context, _copies.SlotSync, membership.ResetAndRejoin);
         _staleServers = new StaleServerWatch(context);

@@ -79,7 +79,7 @@ internal sealed record TransferRequest(SlotSet Slots, ulong Cursor, int MaximumB
     /// <summary>The sender only compares versions. Releases up to 0.3 send the values nevertheless.</summary>
     public bool SkipsValues { get; init; }
 
-    /// <summary>Selects the entries that no database can replace. Needs <see cref="PeerFeatures.SelectiveTransfers"/>.</summary>
+    /// <summary>Selects pinned and protected entries. Needs <see cref="PeerFeatures.SelectiveTransfers"/>.</summary>
     public bool OnlyUrgent { get; init; }
 
     /// <summary>

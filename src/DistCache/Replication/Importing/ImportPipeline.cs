@@ -8,7 +8,7 @@ namespace DistCache.Replication;
 /// <param name="Source">The member.</param>
 /// <param name="Slots">The slots.</param>
 /// <param name="Begun">Those of the slots of which this node may have most entries already.</param>
-/// <param name="OnlyUrgent">Only the entries that no database can replace are fetched, so the slots stay pending.</param>
+/// <param name="OnlyUrgent">Only pinned and protected entries are fetched, so the slots stay pending.</param>
 internal sealed record ImportPart(ImportSource Source, SlotSet Slots, SlotSet Begun, bool OnlyUrgent)
 {
     /// <summary>The slots of which entries have arrived.</summary>
@@ -196,7 +196,7 @@ internal sealed class ImportPipeline(RoutingSnapshot routing, SlotSet begun, Fun
             return rank == Rank.Others ? job.Remaining : null;
         }
 
-        var sole = job.Remaining.Except(_safe);
+        var sole = job.Source.ReportsOwnGap ? job.Remaining : job.Remaining.Except(_safe);
         return rank switch
         {
             Rank.UrgentSoleCopies => sole.Intersect(Led).Intersect(job.UrgentRemaining),

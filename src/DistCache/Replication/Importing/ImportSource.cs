@@ -28,6 +28,9 @@ internal sealed class ImportSource(NodeContext context, Member member, RoutingSn
     /// <summary>The member knows of other members that have missed writes.</summary>
     public bool ReportsGaps { get; set; }
 
+    /// <summary>This node is one of those members, so the source may have sole copies even in slots that are complete here.</summary>
+    public bool ReportsOwnGap { get; set; }
+
     /// <summary>The member withholds the end of the import until its <see cref="OutdatedCopyRemover"/> has checked this node.</summary>
     public bool IsChecking { get; set; }
 

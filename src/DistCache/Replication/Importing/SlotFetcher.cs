@@ -20,21 +20,24 @@ internal sealed class SlotFetcher(NodeContext context, ReplicaWriteHandler repli
 
     private static readonly TimeSpan PauseInterval = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>As long as the longest hand-over.</summary>
+    private static readonly TimeSpan RefusalMemory = TimeSpan.FromMinutes(10);
+
     private readonly ImportPace _pace = new(context.Time, Environment.ProcessorCount);
 
     /// <summary>One batch is stored at a time. Several would fight for the shards' locks, and take the callers' threads.</summary>
     private readonly TurnQueue _storing = new();
     private long _batches;
     private long _lastBatchAt = context.Time.GetTimestamp();
-    private volatile RoutingEpoch? _refusedIn;
+    private long _refusalCountsUntil = long.MinValue;
 
     /// <summary>How many batches have advanced an import since the start of this node.</summary>
     public long Batches => Volatile.Read(ref _batches);
 
     public TimeSpan SinceLastBatch => context.Time.GetElapsedTime(Volatile.Read(ref _lastBatchAt));
 
-    /// <summary>This node has not stored all entries that have arrived in the present import.</summary>
-    public bool HasRefusedEntries => _refusedIn == context.Routing.Current.Epoch;
+    /// <summary>This node has not stored all entries that have arrived recently.</summary>
+    public bool HasRefusedEntries => context.Time.GetTimestamp() < Volatile.Read(ref _refusalCountsUntil);
 
     /// <summary>Fetches one batch. True if that was all that the source has of these slots.</summary>
     public async Task<bool> TryFetchAtOnceAsync(ImportSource source, SlotSet slots) =>
@@ -226,7 +229,7 @@ internal sealed class SlotFetcher(NodeContext context, ReplicaWriteHandler repli
 
             if (!TryStore(entry, source))
             {
-                _refusedIn = source.Routing.Epoch;
+                Volatile.Write(ref _refusalCountsUntil, context.Time.After(RefusalMemory));
             }
 
             received.Add(Slot.Of(entry.Key.Span));

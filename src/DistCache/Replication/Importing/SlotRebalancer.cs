@@ -226,6 +226,7 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
         if (report is not null && source.IsWanted)
         {
             source.ReportsGaps = report.Gaps.Count > 0;
+            source.ReportsOwnGap |= report.Gaps.Any(gap => gap.Member == source.Routing.View.Self.Record.Identity);
             lagging.Inherit(source.Member.Record.Identity, report, source.Routing);
         }
 

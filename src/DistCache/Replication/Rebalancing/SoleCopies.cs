@@ -12,7 +12,7 @@ namespace DistCache.Replication;
 /// these entries are lost when the node's time is up. The new owners fetch them first: see <see cref="ImportPipeline"/>. Releases up to 0.5
 /// do not, so while such a member stays, this node sends these entries before all others, and each to just one owner.
 /// </summary>
-internal sealed class SoleCopies(NodeContext context, SlotSync sync)
+internal sealed class SoleCopies(NodeContext context, SlotSync sync, LaggingMembers lagging, HintedHandoff hints)
 {
     /// <summary>
     /// An offer has few values in flight, so small values fill the link only with several offers at once. Without a tier the imports do not
@@ -107,11 +107,12 @@ internal sealed class SoleCopies(NodeContext context, SlotSync sync)
         return count;
     }
 
+    /// <summary>A member that has missed writes does not know what it lacks.</summary>
     private async Task<SlotSet> FindCompleteSlotsAsync(RoutingSnapshot routing, TimeSpan timeout)
     {
         var request = new SlotInventoryRequest(routing.SlotMap.Hash);
         var asked = routing
-            .OtherServers.Where(Stays)
+            .OtherServers.Where(member => Stays(member) && lagging.Find(member.Record.Identity) is null && !hints.HasHintsFor(member))
             .Select(member => context.PeerClient.SendAsync(member.Address, request, timeout, default).AsTask());
         var replies = await Task.WhenAll(asked).ConfigureAwait(false);
         return [.. replies.OfType<SlotInventoryReply>().SelectMany(static reply => reply.Complete ?? [])];

@@ -274,7 +274,7 @@ internal sealed class ReplicaWriteHandler(
     /// <summary>Stores a copy from an import or a repair, and begins to invalidate older versions at lease holders.</summary>
     public ApplyOutcome Take(EntryRecord entry, out EntryVersion held)
     {
-        var outcome = StoreCopy(entry, out held);
+        var outcome = StoreCopy(entry, out held, isImport: entry.Age is not null);
         if (outcome != ApplyOutcome.Older)
         {
             nearDirectory.DropAsync(entry.Key.Span, Slot.Of(entry.Key.Span), isLeading: false, isRepair: true).Forget();
@@ -287,9 +287,9 @@ internal sealed class ReplicaWriteHandler(
     /// <summary>
     /// Stores a copy that other nodes have too. If it is too large for this node, a tombstone replaces the older version here, as if the
     /// copy had been evicted. If the entry must not be evicted, the tombstone gets a version just below the entry's. This node then still
-    /// lacks the copy, and accepts it when there is room.
+    /// lacks the copy, and accepts it when there is room. An import does the same, so that the holder's hand-off learns of the refusal.
     /// </summary>
-    private ApplyOutcome StoreCopy(EntryRecord entry, out EntryVersion held)
+    private ApplyOutcome StoreCopy(EntryRecord entry, out EntryVersion held, bool isImport = false)
     {
         var outcome = Store(entry, ReplaceCondition.None, Admission.Copy, out held);
         if (outcome != ApplyOutcome.TooLarge)
@@ -301,7 +301,7 @@ internal sealed class ReplicaWriteHandler(
         if (isEvictable || held != default)
         {
             var lifetime = new RemainingTime((long)_options.TombstoneLifetime.TotalMilliseconds, 0, 0);
-            var version = isEvictable ? entry.Version : entry.Version.Previous();
+            var version = isEvictable && !isImport ? entry.Version : entry.Version.Previous();
             Apply(entry with { Version = version, Remaining = lifetime, Flags = EntryFlags.Tombstone, Value = default }, out held);
         }
 

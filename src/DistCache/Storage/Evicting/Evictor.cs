@@ -51,6 +51,9 @@ internal sealed class Evictor(
     /// <summary>Whether tombstones exceed their limit. Other shards read it without the lock.</summary>
     public bool HasBorrowingTombstones => counters.TombstoneBytes > _tombstoneLimit;
 
+    /// <summary>The bytes by which tombstones exceed their limit.</summary>
+    public long BorrowedBytes => Math.Max(0, counters.TombstoneBytes - _tombstoneLimit);
+
     /// <summary>Whether the shard holds less than its fair share of memory. Such a shard takes pages from other shards.</summary>
     public bool IsPoor => store.ContestedBytes < state.FairBytes;
 
@@ -153,6 +156,11 @@ internal sealed class Evictor(
     /// </summary>
     public bool TryGiveResidentPage()
     {
+        if (TryDropBorrowingTombstones())
+        {
+            return true;
+        }
+
         store.SettleUses();
         _victims.Begin(Reach.Values, state.FirstMovableClass);
         var giver = FindGiver(spared: NoClass, taker: 0);

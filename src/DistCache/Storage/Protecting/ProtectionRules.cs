@@ -59,8 +59,8 @@ internal readonly record struct ProtectionRules(double Share, IProtectedPrefixes
     public KeyShape ShapeOf(ReadOnlySpan<byte> key) => IsNamed(key) ? KeyShape.Named : GuidKeys.ShapeOf(key);
 
     /// <summary>
-    /// Whether the entry leaves a stopping node before others, because no database can replace it: a write-behind value, a lock, a sign-in,
-    /// a session, or an entry with a protected prefix. The value is not consulted, since it may be on disk.
+    /// Whether the entry leaves a stopping node before others, because it is pinned or may be protected. The value is not consulted,
+    /// since it may be on disk.
     /// </summary>
     public bool IsUrgent(ReadOnlySpan<byte> key, in EntryInfo info) =>
         KeySpaces.Has(key, KeyTraits.NeverEvicted | KeyTraits.Protected)

@@ -175,7 +175,9 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
         if (eviction == Eviction.None && admission != Admission.Restored && !KeySpaces.Has(write.Key, KeyTraits.AdmittedWhenFull))
         {
             var reserve = state.SizeLimit / (admission == Admission.New ? PartForOthers : PartForOthersBesideCopies);
-            room = Math.Min(room, state.SizeLimit - reserve - state.Pool.ChargedBytes);
+            var free = state.SizeLimit - reserve - state.Pool.ChargedBytes;
+            free += free < write.TotalBytes + promisedBytes ? state.Shards.Sum(static one => one.Store.Evictor.BorrowedBytes) : 0;
+            room = Math.Min(room, free);
         }
 
         room -= promisedBytes;

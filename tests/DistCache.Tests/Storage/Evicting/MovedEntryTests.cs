@@ -86,11 +86,14 @@ internal sealed class MovedEntryTests
     }
 
     [Test]
-    public void Tombstones_BorrowFreeMemory_AndGiveItBackBeforeAValueIsEvicted([Values(1_000, 5_000_000)] int valueBytes)
+    public void Tombstones_BorrowFreeMemory_AndGiveItBackBeforeAValueIsEvicted(
+        [Values(1_000, 5_000_000)] int valueBytes,
+        [Values(Eviction.Lru, Eviction.None)] Eviction eviction
+    )
     {
-        using var store = Create();
+        using var store = Create(eviction);
         Write(store, "first", 1_000);
-        for (var i = 0; i < 20_000; i++)
+        for (var i = 0; i < 14_000; i++)
         {
             Write(store, $"{i}".PadRight(200), valueBytes: null);
         }
