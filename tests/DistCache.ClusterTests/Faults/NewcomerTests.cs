@@ -6,10 +6,6 @@ namespace DistCache.ClusterTests;
 internal sealed class NewcomerTests : ClusterTest
 {
     private const int Sessions = 100;
-
-    /// <summary>So many entries of 2 kB take much longer to import than a new member takes to own slots.</summary>
-    private const int ImportedEntries = 20_000;
-
     private const string Refusal = "unavailable";
 
     [Test]
@@ -35,28 +31,26 @@ internal sealed class NewcomerTests : ClusterTest
     [Test]
     public async Task Newcomer_WhileTheOldInstanceIsPaused_MissesNoStoredEntry()
     {
-        // Profile Lan declares the paused node dead only after several seconds.
-        var cluster = NewCluster(2, NodeHost.ConsoleRole);
+        // Profile Lan declares the paused node dead only after several seconds. Without replicas, the import begins with the slots.
+        var cluster = NewCluster(2, NodeHost.ConsoleRole, "--DistCache:Replication:ReplicaCount=0");
         await cluster.StartAsync(0);
         var value = new string('v', 2_000);
-        string[] keys = [.. Enumerable.Range(0, ImportedEntries).Select(static i => $"entry:{i}")];
-        foreach (var part in keys.Chunk(1_000))
-        {
-            await cluster[0].SetAsync(part, value);
-        }
+        string[] keys = [.. Enumerable.Range(0, Sessions).Select(static i => $"entry:{i}")];
+        await cluster[0].SetAsync(keys, value);
 
         await cluster.StartAsync(1);
+        await cluster.WaitUntilAsync("the newcomer is a member", async () => (await cluster[1].ViewAsync()).Alive.Count() == 2);
+        cluster[0].Pause();
         await cluster.WaitUntilAsync("the newcomer owns slots", async () =>
             (await cluster[1].ViewAsync()).Find(Cluster.NameOf(1))!.Share > 0
         );
-        cluster[0].Pause();
-        var values = await Task.WhenAll(keys.Take(Sessions).Select(ReadOrRefusalAsync));
+        var values = await Task.WhenAll(keys.Select(ReadOrRefusalAsync));
         cluster[0].Continue();
 
         Assert.That(values, Has.None.Null, "A stored entry was reported as absent.");
-        Assert.That(values, Has.Some.EqualTo(Refusal), "The old instance is paused before the newcomer has all entries.");
+        Assert.That(values, Is.All.EqualTo(Refusal), "The old instance is paused before the newcomer has any entry.");
         await cluster.WaitUntilAgreedAsync();
-        await AssertHoldsAsync(cluster, keys.Take(Sessions).ToDictionary(static key => key, _ => value));
+        await AssertHoldsAsync(cluster, keys.ToDictionary(static key => key, _ => value));
 
         async Task<string?> ReadOrRefusalAsync(string key)
         {

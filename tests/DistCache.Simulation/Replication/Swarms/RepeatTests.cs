@@ -21,7 +21,8 @@ public sealed class RepeatTests
     {
         var there = ChildProcess.RunAsync(
             Programs.DotNet,
-            [typeof(RepeatTests).Assembly.Location, swarm, .. Seeds.Select(static seed => $"{seed}")]
+            [typeof(RepeatTests).Assembly.Location, swarm, .. Seeds.Select(static seed => $"{seed}")],
+            timeout: TimeSpan.FromMinutes(8)
         );
         var (plan, tally) = (SwarmCatalog.Named(swarm), new Tally());
         var here = string.Join('\n', [.. Seeds.Select(seed => plan.Run(seed, tally)), plan.Summarize(Seeds.Length, tally)]);

@@ -8,7 +8,7 @@ internal sealed class CodecTests
 {
     private const uint Id = 70_000;
     private const ulong Clock = 0x1122_3344_5566_7788;
-    private const byte FirstNewKind = 64;
+    private const byte FirstNewKind = 56;
 
     private static IEnumerable<TestCaseData> Requests() => SampleMessages.ReleasedRequests().Select(Named);
 
