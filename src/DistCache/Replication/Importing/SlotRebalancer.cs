@@ -20,8 +20,11 @@ namespace DistCache.Replication;
 /// </summary>
 internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, SlotSync sync, LaggingMembers lagging)
 {
-    /// <summary>How many members are asked for their first batch at the same time. Such a batch may be one large value.</summary>
-    private const int ConcurrentFirstBatches = 4;
+    /// <summary>
+    /// How many members are asked for their slots or their first batch at the same time. While a large cluster starts, each import is soon
+    /// replaced, and asking all members at once would flood the network.
+    /// </summary>
+    private const int ConcurrentSources = 4;
 
     /// <summary>
     /// How often a member is asked until it uses the same slot map. Then this node imports from it nevertheless. That takes at least 15 s,
@@ -67,12 +70,12 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
         var started = context.Time.GetTimestamp();
         var pipeline = new ImportPipeline(routing, context.Store.HeldSlots(), part => GuardAsync(part.Source, () => TryFetchAsync(part)));
         pipeline.NoteSafe(lagging.CompleteSlots.Current);
-        ImportSource[] sources = [.. routing.OtherServers.Select(member => new ImportSource(context, member, routing))];
+        var leavingFirst = routing.OtherServers.OrderBy(static member => member.State != MemberState.Leaving);
+        ImportSource[] sources = [.. leavingFirst.Select(member => new ImportSource(context, member, routing))];
         _sources = context.Routing.Current.Epoch == routing.Epoch ? sources : _sources;
         context.Tasks.Run(nameof(SlotRebalancer), () => FollowSafeSlotsAsync(sources, pipeline));
-        var firstBatches = Enumerable.Range(0, ConcurrentFirstBatches).Select(static _ => new TurnQueue()).ToArray();
-        await Task.WhenAll(sources.Select((source, i) => ImportAsync(source, pipeline, firstBatches[i % firstBatches.Length])))
-            .ConfigureAwait(false);
+        var turns = Enumerable.Range(0, ConcurrentSources).Select(static _ => new TurnQueue()).ToArray();
+        await Task.WhenAll(sources.Select((source, i) => ImportAsync(source, pipeline, turns[i % turns.Length]))).ConfigureAwait(false);
         if (routing.Import.IsComplete)
         {
             lagging.HaveImported(routing);
@@ -94,13 +97,16 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
     }
 
     /// <summary>Repeats each attempt that does not complete, whatever the reason. Entries that are here already change nothing.</summary>
-    private async Task ImportAsync(ImportSource source, ImportPipeline pipeline, TurnQueue firstBatches)
+    private async Task ImportAsync(ImportSource source, ImportPipeline pipeline, TurnQueue turns)
     {
         // A large cluster would otherwise be flooded with requests while its slot maps differ.
-        var delay = RetryDelay * Math.Clamp(source.Routing.OtherServers.Length / ConcurrentFirstBatches, 1, 10);
-        while (source.IsWanted && !await GuardAsync(source, () => TryImportAsync(source, pipeline, firstBatches)).ConfigureAwait(false))
+        var delay = RetryDelay * Math.Clamp(source.Routing.OtherServers.Length / ConcurrentSources, 1, 10);
+        while (source.IsWanted && !await GuardAsync(source, () => TryImportAsync(source, pipeline, turns)).ConfigureAwait(false))
         {
-            await Task.Delay(source.Disagreements == 1 ? RetryDelay : delay, context.Time).ConfigureAwait(false);
+            if (source.IsWanted)
+            {
+                await Task.Delay(source.Disagreements == 1 ? RetryDelay : delay, context.Time).ConfigureAwait(false);
+            }
         }
 
         // The source is no member any more, or the import from it is complete: in both cases it has nothing left to import.
@@ -140,10 +146,10 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
     /// After <see cref="MaximumDisagreements"/> requests this node imports nevertheless, or the import would never end.
     /// <see cref="SlotHandoff"/> then brings later writes.
     /// </summary>
-    private async Task<bool> TryImportAsync(ImportSource source, ImportPipeline pipeline, TurnQueue firstBatches)
+    private async Task<bool> TryImportAsync(ImportSource source, ImportPipeline pipeline, TurnQueue turns)
     {
         var (member, routing) = (source.Member, source.Routing);
-        var holdings = await AskAsync(source).ConfigureAwait(false);
+        var holdings = await turns.RunAsync(() => AskAsync(source)).ConfigureAwait(false);
         source.Disagreements = holdings is null || holdings.SlotMapHash == routing.SlotMap.Hash ? 0 : source.Disagreements + 1;
         if (holdings is null || source.Disagreements is > 0 and < MaximumDisagreements || !source.IsWanted)
         {
@@ -163,7 +169,7 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
         }
 
         // A small cache, or the difference after a short pause, fits into one batch.
-        if (!await firstBatches.RunAsync(() => fetcher.TryFetchAtOnceAsync(source, wanted)).ConfigureAwait(false))
+        if (!await turns.RunAsync(() => fetcher.TryFetchAtOnceAsync(source, wanted)).ConfigureAwait(false))
         {
             source.HasFirstBatch = true;
             await LetLeavingSourcesBeginAsync(source).ConfigureAwait(false);
@@ -221,7 +227,7 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
 
     private async Task<SlotInventoryReply?> AskAsync(ImportSource source)
     {
-        var report = await sync.AskAsync(source.Member, source.Routing).ConfigureAwait(false);
+        var report = source.IsWanted ? await sync.AskAsync(source.Member, source.Routing).ConfigureAwait(false) : null;
         source.HasFailed |= report is null;
         if (report is not null && source.IsWanted)
         {
