@@ -40,6 +40,7 @@ internal sealed class Evictor(
     private readonly SizeClasses _classes = state.Classes;
     private readonly Victims _victims = new(state.ProtectedShare, store, lists, policy, counters);
     private readonly (int Evictions, uint Age)[] _untilAsked = new (int, uint)[state.Classes.Count];
+    private readonly bool _mayEvict = eviction != Eviction.None;
     private readonly long _tombstoneLimit = state.SizeLimit / StoreState.TombstoneShare / state.ShardCount;
 
     /// <summary>
@@ -82,7 +83,7 @@ internal sealed class Evictor(
                 continue;
             }
 
-            if (IsPoor)
+            if (IsPoor || AreOthersBorrowing())
             {
                 return 0;
             }
@@ -132,6 +133,11 @@ internal sealed class Evictor(
         if (TryDropBorrowingTombstones())
         {
             return true;
+        }
+
+        if (AreOthersBorrowing())
+        {
+            return false;
         }
 
         store.SettleUses();
@@ -226,6 +232,10 @@ internal sealed class Evictor(
             store.Departures.Evict(_victims.TombstoneOverLimit(_tombstoneLimit));
         }
     }
+
+    /// <summary>Without eviction, a write is admitted on the promise of the memory that tombstones have borrowed in any shard.</summary>
+    private bool AreOthersBorrowing() =>
+        !_mayEvict && Array.Exists(state.Shards, static shard => shard.Store.Evictor.HasBorrowingTombstones);
 
     /// <summary>
     /// Takes back a page's worth of the free memory that tombstones have borrowed beyond their limit. False if they have borrowed none.

@@ -110,11 +110,38 @@ internal sealed class MovedEntryTests
         StoreConsistencyCheck.Verify(store.Memory!);
     }
 
+    /// <summary>Only one shard has tombstones, so the other shards must take their memory from that shard.</summary>
+    [Test]
+    public void Tombstones_OfAnotherShard_GiveTheirMemoryBackWhenNothingMayBeEvicted(
+        [Values(2, 4)] int shards,
+        [Values(1, 1_000)] int valueBytes
+    )
+    {
+        using var store = Create(Eviction.None, shards);
+        Write(store, "first", 1_000);
+        var keys = Enumerable.Range(0, 200_000).Select(static i => $"{i}").ToList();
+        foreach (var key in keys.Select(static key => key.PadRight(200)).Where(IsInFirstShard).Take(14_000))
+        {
+            Write(store, key, valueBytes: null);
+        }
+
+        foreach (var key in keys.Where(key => !IsInFirstShard(key)))
+        {
+            Write(store, key, valueBytes);
+        }
+
+        Assert.That(store.Statistics.TombstonesDropped, Is.Positive);
+        Assert.That(store.Statistics.EvictedForSize, Is.Zero);
+        StoreConsistencyCheck.Verify(store.Memory!);
+
+        bool IsInFirstShard(string key) => store.Memory!.ShardOf(store.Memory.Hash.Compute(Encoding.UTF8.GetBytes(key))).Number == 0;
+    }
+
     private static bool Has(EntryStore store, string key) =>
         store.Read(Encoding.UTF8.GetBytes(key), [], renew: false, out _, out _) == LookupOutcome.TooSmall;
 
-    private EntryStore Create(Eviction eviction = Eviction.Lru) =>
-        new(8 << 20, eviction, _time, null, new StoreTestOptions(1, HashSeed: 1), TimeSpan.FromMinutes(10));
+    private EntryStore Create(Eviction eviction = Eviction.Lru, int shards = 1) =>
+        new(8 << 20, eviction, _time, null, new StoreTestOptions(shards, HashSeed: 1), TimeSpan.FromMinutes(10));
 
     /// <summary>Writes a tombstone if there is no length.</summary>
     private void Write(EntryStore store, string key, int? valueBytes, EntryAge? age = null)
