@@ -74,8 +74,8 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
         ImportSource[] sources = [.. leavingFirst.Select(member => new ImportSource(context, member, routing))];
         _sources = context.Routing.Current.Epoch == routing.Epoch ? sources : _sources;
         context.Tasks.Run(nameof(SlotRebalancer), () => FollowSafeSlotsAsync(sources, pipeline));
-        var turns = Enumerable.Range(0, ConcurrentSources).Select(static _ => new TurnQueue()).ToArray();
-        await Task.WhenAll(sources.Select((source, i) => ImportAsync(source, pipeline, turns[i % turns.Length]))).ConfigureAwait(false);
+        var turns = new TurnPool(ConcurrentSources);
+        await Task.WhenAll(sources.Select(source => ImportAsync(source, pipeline, turns))).ConfigureAwait(false);
         if (routing.Import.IsComplete)
         {
             lagging.HaveImported(routing);
@@ -97,7 +97,7 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
     }
 
     /// <summary>Repeats each attempt that does not complete, whatever the reason. Entries that are here already change nothing.</summary>
-    private async Task ImportAsync(ImportSource source, ImportPipeline pipeline, TurnQueue turns)
+    private async Task ImportAsync(ImportSource source, ImportPipeline pipeline, TurnPool turns)
     {
         // A large cluster would otherwise be flooded with requests while its slot maps differ.
         var delay = RetryDelay * Math.Clamp(source.Routing.OtherServers.Length / ConcurrentSources, 1, 10);
@@ -146,7 +146,7 @@ internal sealed class SlotRebalancer(NodeContext context, SlotFetcher fetcher, S
     /// After <see cref="MaximumDisagreements"/> requests this node imports nevertheless, or the import would never end.
     /// <see cref="SlotHandoff"/> then brings later writes.
     /// </summary>
-    private async Task<bool> TryImportAsync(ImportSource source, ImportPipeline pipeline, TurnQueue turns)
+    private async Task<bool> TryImportAsync(ImportSource source, ImportPipeline pipeline, TurnPool turns)
     {
         var (member, routing) = (source.Member, source.Routing);
         var holdings = await turns.RunAsync(() => AskAsync(source)).ConfigureAwait(false);
