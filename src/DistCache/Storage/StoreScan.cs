@@ -9,7 +9,7 @@ namespace DistCache.Storage;
 internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, PagePins pins, PageMemory memory)
 {
     /// <summary>The number of buckets that are read before the lock is released.</summary>
-    private const int Batch = 8;
+    private const int Batch = 16;
 
     /// <summary>The lock is released after this many bytes of values, which a visitor copies in a few microseconds.</summary>
     private const int BatchBytes = 32 << 10;
@@ -93,6 +93,7 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
     {
         (pinned, info) = (0, default);
         var shownBytes = 0;
+        store.Index.PrefetchScan(position >> RankBits, Batch, slots, _handles);
         for (var i = 0; i < Batch && position >> RankBits < store.Index.EndPosition; i++)
         {
             var next = FindInBucketLocked(slots, position, now);

@@ -20,7 +20,9 @@ internal sealed class TransferResponder(NodeContext context, OutdatedCopies outd
     public async ValueTask<PeerReply> HandleAsync(NodeIdentity from, TransferRequest request)
     {
         var maximumBytes = Math.Min(request.MaximumBytes, BatchSize.Largest);
-        var (entries, unloaded, cursor, isEnd) = request.Keys.Count > 0 ? SelectKeys(request, maximumBytes) : Scan(request, maximumBytes);
+        var values = new BatchBuffer(maximumBytes);
+        var (entries, unloaded, cursor, isEnd) =
+            request.Keys.Count > 0 ? SelectKeys(request, maximumBytes) : Scan(request, maximumBytes, values);
         await context.Store.LoadEachAsync(unloaded, (key, loaded) => entries.Add(RecordOf(key, loaded))).ConfigureAwait(false);
         Interlocked.Add(ref _served, entries.Count);
         if (isEnd && request is { SkipsValues: false, OnlyUrgent: false, Keys: [] } && outdated.AwaitsCheck(from))
@@ -31,16 +33,19 @@ internal sealed class TransferResponder(NodeContext context, OutdatedCopies outd
         }
 
         var statistics = context.Store.Statistics;
-        return new TransferReply(entries, cursor, isEnd, statistics.Hits + statistics.Misses);
+        return new TransferReply(entries, cursor, isEnd, statistics.Hits + statistics.Misses) { Loan = values };
     }
 
-    private Batch Scan(TransferRequest request, int maximumBytes)
+    private Batch Scan(TransferRequest request, int maximumBytes, BatchBuffer values)
     {
         var now = Now;
         var page = new ScanPage<EntryRecord>(
             request.OnlyUrgent ? context.Store.IsUrgent : static (_, _) => true,
             (key, info, value) =>
-                new(key, info.Version, info.ToRemaining(now), info.Flags, request.SkipsValues ? [] : value.ToArray()) { Age = value.Age },
+                new(key, info.Version, info.ToRemaining(now), info.Flags, request.SkipsValues ? default : values.Copy(value))
+                {
+                    Age = value.Age,
+                },
             request.SkipsValues ? null : maximumBytes
         )
         {

@@ -218,6 +218,33 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
         return (position >> 32 << 32) + end;
     }
 
+    /// <summary>
+    /// Prefetches the next buckets of a scan, and the entries that <see cref="Read"/> will find there. Both lie at random addresses, so a
+    /// scan would otherwise wait for the memory once for each of them.
+    /// </summary>
+    public void PrefetchScan(ulong position, int buckets, SlotSet slots, List<uint> scratch)
+    {
+        Span<int> numbers = stackalloc int[buckets];
+        var found = 0;
+        for (; Count > 0 && found < buckets && position < EndPosition; found++)
+        {
+            numbers[found] = _layout.BucketAt((int)(position >> 32), (uint)position, out var end);
+            PageMemory.Prefetch(in _chains.Primary(numbers[found]));
+            position = (position >> 32 << 32) + end;
+        }
+
+        scratch.Clear();
+        foreach (var number in numbers[..found])
+        {
+            _chains.Read(number, slots, scratch);
+        }
+
+        foreach (var handle in scratch)
+        {
+            _memory.PrefetchWithKey(handle);
+        }
+    }
+
     /// <summary>The entry's place in a scan, which stays the same when the index grows or shrinks.</summary>
     public ulong PositionOf(uint handle)
     {
