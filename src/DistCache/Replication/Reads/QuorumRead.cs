@@ -141,6 +141,9 @@ internal sealed class QuorumRead(
 
     private bool IsMissUnproven => _best is { Outcome: not ReadOutcome.Hit } && !_proof.IsGivenByOwners(pending.Slot, routing);
 
+    private IEnumerable<PeerAddress> SilentAddresses =>
+        routing.View.Members.Where(member => _silent.Contains(member.Record.Identity)).Select(static member => member.Address);
+
     private TimeSpan TimeLeft =>
         (pending.IsFollowing ? context.Replication.Timeouts.LongestRead : context.Replication.Timeout)
         - context.Time.GetElapsedTime(_startedAt);
@@ -302,7 +305,9 @@ internal sealed class QuorumRead(
         if (_best?.Outcome == ReadOutcome.Miss || IsMissUnproven)
         {
             // A silent member costs the whole timeout, so ask silent members only if nothing was found.
-            await AskHoldersAsync(holders[false].Union(_proof.Holders).Except(holders[true])).ConfigureAwait(false);
+            // An owner that has just timed out waits for the next round. By then the import may have ended, which is a proof too.
+            var skipped = IsMissUnproven && !routing.HasTemporaryReplicas ? holders[true].Union(SilentAddresses) : holders[true];
+            await AskHoldersAsync(holders[false].Union(_proof.Holders).Except(skipped)).ConfigureAwait(false);
         }
     }
 
@@ -424,10 +429,7 @@ internal sealed class QuorumRead(
         await AskHoldersAsync(usable).ConfigureAwait(false);
         if (_best?.Outcome == ReadOutcome.Miss)
         {
-            var silent = routing
-                .View.Members.Where(member => _silent.Contains(member.Record.Identity))
-                .Select(static member => member.Address);
-            await AskHoldersAsync(_best.Holders.Except(usable).Except(silent)).ConfigureAwait(false);
+            await AskHoldersAsync(_best.Holders.Except(usable).Except(SilentAddresses)).ConfigureAwait(false);
         }
 
         if (
