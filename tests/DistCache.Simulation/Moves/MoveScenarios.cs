@@ -47,9 +47,15 @@ internal sealed class MoveScenarios
     }
 
     [Test]
-    public void Stop_WithTooLittleTime_SavesSessionsAndSignInsFirst()
+    public void Stop_WithTooLittleTime_SavesSessionsAndSignInsFirst([Values] bool areHeirsOld)
     {
         using var farm = new MovingCluster(4);
+        foreach (var node in farm.Cluster.Nodes)
+        {
+            // The heirs then neither ask for urgent entries, nor are they known to.
+            node.MissingFeatures = areHeirsOld ? PeerFeatures.SelectiveTransfers : PeerFeatures.None;
+        }
+
         var pages = farm.Write(Keys("page", 6_000));
         string[] sessions = [.. Enumerable.Range(0, 200).Select(static number => $"{number:D8}-0000-4000-8000-000000000000")];
         var urgent = farm.Write(
@@ -57,7 +63,7 @@ internal sealed class MoveScenarios
             options: new() { SlidingExpiration = TimeSpan.FromHours(1) }
         );
 
-        StopTwo(farm, graceSeconds: 2);
+        StopTwo(farm, graceSeconds: areHeirsOld ? 3 : 2);
 
         Assert.That(farm.CountLost(pages), Is.Positive);
         Assert.That(farm.CountLost(urgent), Is.Zero);

@@ -123,4 +123,12 @@ internal static partial class Log
         EventName = "GoesOnWithoutSilentOwner"
     )]
     public static partial void ContinuesWithoutSilentOwner(ILogger logger, NodeIdentity member, int slots);
+
+    [LoggerMessage(
+        322,
+        LogLevel.Warning,
+        "{Count} entries are lost, because all their new owners have refused them as too large or as possibly outdated. "
+            + "Give all servers the same Memory.SizeLimit, with room for all entries."
+    )]
+    public static partial void MovedEntriesRefused(ILogger logger, long count);
 }

@@ -76,7 +76,12 @@ internal sealed class RepairPart
             guards.WarmStartIsFinished
         );
         router.Add<MovesRequest>((from, moves) => AnswerMoves(_senders.Of(from), moves, guards));
-        router.Add<DigestRequest>((_, digest) => _copies.SlotSync.Handle(digest), guards.SenderIsNotStale, guards.WarmStartIsFinished);
+        router.Add<DigestRequest>(
+            (_, digest) => _copies.SlotSync.Handle(digest),
+            guards.SenderIsNotStale,
+            guards.WarmStartIsFinished,
+            guards.DataIsValid
+        );
     }
 
     public void Start()

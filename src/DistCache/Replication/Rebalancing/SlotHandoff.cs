@@ -15,7 +15,8 @@ namespace DistCache.Replication;
 /// </summary>
 /// <remarks>
 /// New owners import the entries, so this node leaves out a slot while an owner is fetching it. Afterwards this node compares nevertheless,
-/// because a write that is in flight under the old slot map may arrive here after a new owner has finished its import.
+/// because a write that is in flight under the old slot map may arrive here after a new owner has finished its import. Digests
+/// settle most of that comparison: see <see cref="MatchedSlots"/>.
 /// </remarks>
 internal sealed class SlotHandoff(
     NodeContext context,
@@ -109,15 +110,23 @@ internal sealed class SlotHandoff(
     {
         var limit = stable.Limit;
         var offered = routing.IsTemporaryReplica && _offered.Epoch == routing.Epoch ? _offered.UpTo : 0;
-        var (releasedBefore, foreign, incomplete) = (Released, Foreign(routing), outdated.BeginHandoff(routing));
+        var (releasedBefore, refusedBefore) = (Released, Refused);
+        var (foreign, incomplete) = (Foreign(routing), outdated.BeginHandoff(routing));
         incomplete.UnionWith(await FindFetchedSlotsAsync(routing).ConfigureAwait(false));
         incomplete.IntersectWith(foreign);
         foreign.ExceptWith(incomplete);
         var mayForget = routing.IsTemporaryReplica ? [] : SyncedByOwners(foreign, routing);
+        var matched = await MatchedSlots.FindAsync(context, sync, routing.IsTemporaryReplica ? [] : foreign, routing).ConfigureAwait(false);
         var pages = sync.Scan(foreign, (_, info) => info.Version.Clock > offered);
         foreach (var (entries, _) in pages.TakeWhile(_ => context.Routing.IsCurrent(routing)))
         {
-            var (lacking, refused, fetched) = await OfferToHoldersAsync(entries, routing).ConfigureAwait(false);
+            var unmatched = entries.FindAll(entry => !matched.Covers(entry.Key.Span));
+            var (lacking, refused, fetched) = await OfferToHoldersAsync(unmatched, routing).ConfigureAwait(false);
+            if (unmatched.Count < entries.Count)
+            {
+                // Without a request to wait for, this loop would keep a thread from the callers until the whole scan has ended.
+                await context.Time.Yield();
+            }
 
             // The rest of the scan skips these slots.
             incomplete.UnionWith(fetched.Intersect(foreign));
@@ -137,6 +146,7 @@ internal sealed class SlotHandoff(
                         !Invariants.AreChecked || routing.RoleOf(slot) == SlotRole.NonOwner,
                         "A node drops only entries that it does not own."
                     );
+                    matched.NoteDropped(slot, entry.Key.Span, entry.Version);
                     Interlocked.Increment(ref _released);
                     Interlocked.Add(ref _refused, refused[entry].Count() == routing.SlotMap.OwnerCount ? 1 : 0);
                 }
@@ -149,6 +159,12 @@ internal sealed class SlotHandoff(
         if (Released > releasedBefore)
         {
             Log.EntriesReleased(context.Logger, (int)(Released - releasedBefore));
+        }
+
+        // A leaving node reports its losses once, at the end of its hand-over.
+        if (Refused > refusedBefore && routing.View.Self.State != MemberState.Leaving)
+        {
+            Log.MovedEntriesRefused(context.Logger, Refused - refusedBefore);
         }
     }
 

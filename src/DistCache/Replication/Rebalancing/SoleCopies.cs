@@ -45,7 +45,11 @@ internal sealed class SoleCopies(NodeContext context, SlotSync sync, LaggingMemb
         _sending = end.Task;
         try
         {
-            foreach (var (entries, _) in sync.Scan(slots, static (_, _) => true))
+            var (urgent, others) = (
+                sync.Scan(slots, context.Store.IsUrgent),
+                sync.Scan(slots, (key, info) => !context.Store.IsUrgent(key, info))
+            );
+            foreach (var (entries, _) in urgent.Concat(others))
             {
                 if (context.Routing.Current.Epoch != routing.Epoch)
                 {

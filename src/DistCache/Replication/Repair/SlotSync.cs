@@ -75,13 +75,13 @@ internal sealed class SlotSync(NodeContext context)
     }
 
     /// <summary>Returns the slots whose digests differ; null if the member does not answer or has another slot map.</summary>
-    public async ValueTask<SlotSet?> FindDifferingAsync(Member member, SlotSet slots, RoutingSnapshot routing)
+    public ValueTask<SlotSet?> FindDifferingAsync(Member member, SlotSet slots, RoutingSnapshot routing) =>
+        FindDifferingAsync(member, slots, routing, context.Store.DigestOf);
+
+    /// <summary>The same for digests that the caller has read earlier.</summary>
+    public async ValueTask<SlotSet?> FindDifferingAsync(Member member, SlotSet slots, RoutingSnapshot routing, Func<Slot, long> digestOf)
     {
-        var reply = await SendAsync(
-                member,
-                new DigestRequest(slots, [.. slots.Select(context.Store.DigestOf)], routing.SlotMap.Hash),
-                routing
-            )
+        var reply = await SendAsync(member, new DigestRequest(slots, [.. slots.Select(digestOf)], routing.SlotMap.Hash), routing)
             .ConfigureAwait(false);
         return reply is DigestReply { IsSameSlotMap: true } digest ? digest.Differing : null;
     }
