@@ -1,6 +1,7 @@
 using System.Text;
 using DistCache.Entries;
 using DistCache.Protocol;
+using DistCache.Replication;
 using DistCache.Routing;
 using DistCache.Simulation.Membership;
 using static DistCache.Simulation.Replication.CacheCluster;
@@ -157,8 +158,20 @@ internal sealed class JudgedRead
             return isMiss ? Excuse.OwnersSilent : Excuse.HoldersAway;
         }
 
+        if (!isMiss && IsOnTheOtherSide(write, holders))
+        {
+            return Excuse.Partition;
+        }
+
         return _cluster.Judge.HasWeakSettings && Start - write.End < Recovery && _owners.Except(holders).Any() ? Excuse.WeakSettings : null;
     }
+
+    /// <summary>A partition has separated a former owner, which has not dropped its copy yet, from all nodes with the write.</summary>
+    private bool IsOnTheOtherSide(Write write, SimulatedNode[] holders) =>
+        holders.Length > 0
+        && !_owners.Overlaps(write.Owners.Union(holders))
+        && _servers.Any(server => _owners.Contains(server.Life.Node) && server.Copy is not null)
+        && holders.All(holder => _owners.All(owner => Timeline.Has(Hindrance.Apart, [owner], holder, Start - Recovery)));
 
     /// <summary>A suspended owner that still reaches the others returns no older value.</summary>
     private bool IsLackedOnlyBySuspendedOwner(Write write, SimulatedNode[] holders)
@@ -182,9 +195,13 @@ internal sealed class JudgedRead
             : answering.Intersect(CompleteOwners).Count(StillOwns) < needed && _cluster.Servers.Any(IsSilent) ? Excuse.SourceStalls
             : answering.SequenceEqual([_reader]) && _owners.Count > 1 && MayLackLease() ? Excuse.NoLease
             : mayBeAbsent && answering.Length < _owners.Count ? Excuse.UnprovedMiss
+            : mayBeAbsent && _owners.Any(ImportsFromSilentNode) && _owners.Intersect(CompleteOwners).All(HasLostLease) ? Excuse.UnprovedMiss
             : null;
 
         bool StillOwns(SimulatedNode owner) => RoleOf(owner) != SlotRole.NonOwner;
+
+        bool ImportsFromSilentNode(SimulatedNode owner) =>
+            _cluster.Servers.Any(source => IsSilent(source) && RoutingOf(owner).Import.HoldersOf(_slot).Contains(source.Address));
 
         bool MayLackLease() =>
             _cluster.Servers.Any(HasSuspendedReader)
@@ -194,6 +211,17 @@ internal sealed class JudgedRead
         bool IsSilent(SimulatedNode node) =>
             Timeline.Has(node == _reader ? Hindrance.Paused : Hindrance.Away | Hindrance.Down, [_reader], node, Start - Recovery);
     }
+
+    /// <summary>The lease has ended, and both arbiters are away. The owner cannot know whether a write has passed it over.</summary>
+    private bool HasLostLease(SimulatedNode owner) =>
+        RoutingOf(owner) is { SelfIndex: >= 0 } routing
+        && LeaseArbiter.ExistsIn(routing)
+        && CacheOf(owner).Engine.Data.OwnerLease.EndIn(routing.Epoch) <= CacheOf(owner).Time.GetTimestamp()
+        && LeaseArbiter
+            .Of(routing.SelfIndex, routing)
+            .All(arbiter =>
+                _cluster.Servers.Any(node => node.Address == arbiter.Address && Timeline.Has(Hindrance.Away, [owner], node, Start))
+            );
 
     private bool HasSuspendedReader(SimulatedNode arbiter) =>
         arbiter.IsRunning
