@@ -4,7 +4,6 @@ using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Simulation.Replication;
-using DistCache.Storage;
 using static DistCache.Simulation.Moves.MovingCluster;
 using static DistCache.Simulation.Replication.CacheCluster;
 
