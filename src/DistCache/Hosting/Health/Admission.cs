@@ -63,6 +63,9 @@ internal sealed class Admission(
     /// <summary>Why the node is not admitted; null once it is.</summary>
     public string? Obstacle => _obstacle;
 
+    /// <summary>The node is admitted, and has waited for its entries.</summary>
+    public bool IsReady => _obstacle is null && wait?.Obstacle is null;
+
     /// <summary>What the node tells other members; null once it is admitted.</summary>
     public string? Answer => _obstacle is null ? null : _ownSeeds;
 

@@ -369,7 +369,7 @@ internal sealed class Node : IPeerHandler
             SeedHashes = () => _seedHashes.Current,
             FindObjection = peer => _releases.FindObjection(peer),
             PrepareObjection = peer => _releases.PrepareAsync(peer),
-            IsServing = () => Engine.Lifecycle.State.IsServing && Admission?.Obstacle is null,
+            IsServing = () => Engine.Lifecycle.State.IsServing && Admission?.IsReady != false,
         };
     }
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using DistCache.Entries;
 using DistCache.Hosting;
 using DistCache.Protocol;
 using DistCache.Tests.Released;
@@ -54,20 +55,30 @@ internal sealed class HealthCheckTests(DataCarrier carrier) : CarrierTest(carrie
         var starting = node.StartAsync(CancellationToken.None);
         using (await seed.AcceptSocketAsync().WaitAsync(TestNode.Patience))
         {
-            Assert.That(await StatusAsync(), Is.EqualTo(2), "while it joins");
+            Assert.That(await StatusAsync(node), Is.EqualTo(2), "while it joins");
             seed.Stop();
         }
 
         await starting.WaitAsync(TestNode.Patience);
-        Assert.That(await StatusAsync(), Is.EqualTo(1));
+        Assert.That(await StatusAsync(node), Is.EqualTo(1));
         await node.LeaveAsync(TestNode.Patience, CancellationToken.None);
-        Assert.That(await StatusAsync(), Is.EqualTo(2), "while it leaves");
+        Assert.That(await StatusAsync(node), Is.EqualTo(2), "while it leaves");
+    }
 
-        async Task<byte> StatusAsync()
-        {
-            using var call = Check("", node.Engine.Context.Routing.Current.View.Self.Address);
-            return (await call.ReadAsync())![1];
-        }
+    [Test]
+    [Category("Slow")]
+    public async Task Node_WithTheReadinessCheck_IsServingOnlyWithItsEntries()
+    {
+        await using var first = await StartWithReadinessCheckAsync(seed: null);
+        await Wait.UntilAsync(async () => await StatusAsync(first) == 1);
+        var info = new EntryInfo(new(1, 1), Expiration.None, 0, EntryFlags.None);
+        first.Engine.Context.Store.Apply("key"u8, info, new([1]), out _);
+
+        await using var second = await StartWithReadinessCheckAsync(first);
+        await Wait.UntilAsync(async () => await StatusAsync(second) == 1);
+
+        Assert.That(second.Engine.Context.Routing.Current.Owners, Has.Length.EqualTo(2));
+        Assert.That(second.Engine.Context.Store.VersionOf("key"u8), Is.EqualTo(info.Version));
     }
 
     [Test]
@@ -89,6 +100,24 @@ internal sealed class HealthCheckTests(DataCarrier carrier) : CarrierTest(carrie
 
         Assert.That((await call.ReadStatusAsync()).Status, Is.EqualTo(GrpcStatus.InvalidArgument));
         Assert.That(metrics.Sum("malformed"), Is.EqualTo(1));
+    }
+
+    private static PeerAddress AddressOf(Node node) => node.Engine.Context.Routing.Current.View.Self.Address;
+
+    private static async Task<Node> StartWithReadinessCheckAsync(Node? seed)
+    {
+        var listen = $"127.0.0.1:{FreePorts.Take()}";
+        var options = new DistCacheOptions { Cluster = { Listen = listen, ReadinessCheck = true } };
+        options.Cluster.Seeds.Add(seed is null ? listen : $"{AddressOf(seed)}");
+        var node = new Node(Options.Create(options), TimeProvider.System, TimeProvider.System);
+        await node.StartAsync(CancellationToken.None);
+        return node;
+    }
+
+    private async Task<byte> StatusAsync(Node node)
+    {
+        using var call = Check("", AddressOf(node));
+        return (await call.ReadAsync())![1];
     }
 
     private RawStream Check(string service, PeerAddress? address = null)
