@@ -45,7 +45,7 @@ internal sealed class CacheEngine : IDisposable
         var (lockWaiters, lockQueues) = LockPart.CreateQueues(Context);
         Data = new DataPath(Context, options.Near, Memory, lockQueues);
         Locks = new LockPart(Context, seams, Data, lockWaiters, options.HasMajorityLocks);
-        Repair = new RepairPart(Context, Data, Membership, seams.ReadinessWait);
+        Repair = new RepairPart(Context, Data, Membership, seams);
         Restart = new RestartPart(Context, seams, options, Data.Cleaner);
         Messaging = new MessagingPart(Context, Data, Repair.AbsenceProbe);
         Lifecycle = new EngineLifecycle(Context, options, seams, Membership, Data, Locks, Repair, Restart, Messaging);

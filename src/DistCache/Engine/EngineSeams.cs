@@ -57,7 +57,7 @@ internal sealed record EngineSeams(
     /// <summary>The entries can outlive this process, on other nodes or in files.</summary>
     public bool EntriesOutliveProcess => MayHavePeers || Disk is not null;
 
-    /// <summary>The application's name, which the saved files carry.</summary>
+    /// <summary>The application's name, for the saved files and the readiness wait.</summary>
     public string Application { get; init; } = "";
 
     /// <summary>Fixes the shards and the hash seed of the stores, so that a simulation repeats.</summary>

@@ -53,6 +53,29 @@ internal sealed class ReadinessScenarios
     }
 
     [Test]
+    public void Wait_WhenTheLastReadyServerStops_EndsForAllWaitingServers()
+    {
+        using var farm = Filled(nodes: 1);
+        var first = farm.Start();
+        farm.Run(seconds: 0.25);
+        var second = farm.Start();
+        farm.Run(ImportSeconds);
+
+        farm.Stop(farm[0], graceSeconds: 30);
+
+        Assert.That(farm.SecondsUntilReady(first) + farm.SecondsUntilReady(second), Is.LessThan(AtOnce));
+    }
+
+    [Test]
+    public void FirstServer_OfAnotherApplication_DoesNotWait_ButItsNextServerDoes()
+    {
+        using var farm = Filled();
+        farm.Cluster.NextApplication = "Shop.Web";
+        Assert.That(farm.SecondsUntilReady(farm.Start()), Is.LessThan(AtOnce));
+        Assert.That(farm.SecondsUntilReady(farm.Start()), Is.GreaterThan(ImportSeconds));
+    }
+
+    [Test]
     public void Replacement_OfACrashedServer_DoesNotWait_ButTheNextServerDoes([Values] bool keepsName, [Values(0.1, 60)] double gap)
     {
         using var farm = Filled();

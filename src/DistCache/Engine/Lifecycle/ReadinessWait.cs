@@ -13,8 +13,9 @@ namespace DistCache.Engine;
 /// </summary>
 /// <param name="context">The node.</param>
 /// <param name="limit">The longest wait; zero for a node that does not wait.</param>
+/// <param name="application">The name of this node's application.</param>
 /// <param name="readOwnMoves">Describes the moves of this node.</param>
-internal sealed class ReadinessWait(NodeContext context, TimeSpan limit, Func<MovesReply> readOwnMoves)
+internal sealed class ReadinessWait(NodeContext context, TimeSpan limit, string application, Func<MovesReply> readOwnMoves)
 {
     private static readonly TimeSpan LongestStandstill = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
@@ -28,6 +29,9 @@ internal sealed class ReadinessWait(NodeContext context, TimeSpan limit, Func<Mo
 
     /// <summary>Completes when the node knows whether it must wait.</summary>
     public Task FirstRound => _obstacle is null ? Task.CompletedTask : _firstRound.Task;
+
+    /// <summary>Whether this node can take an application's requests. A ready worker is of no use to the visitors of a site.</summary>
+    public bool IsReadyFor(string otherApplication) => _obstacle is null && otherApplication == application;
 
     /// <summary>Waits until the node is ready or stops. Call it when all other conditions for readiness hold.</summary>
     public async Task RunAsync()
@@ -54,6 +58,7 @@ internal sealed class ReadinessWait(NodeContext context, TimeSpan limit, Func<Mo
     {
         var startedAt = _time.GetTimestamp();
         var (progress, progressAt) = (new Dictionary<NodeIdentity, long>(), startedAt);
+        HashSet<NodeIdentity> seenUnready = [];
         while (
             context.Routing.Current is { View.Self.State: not MemberState.Leaving } routing
             && !context.Tasks.Stopping.IsCancellationRequested
@@ -61,7 +66,10 @@ internal sealed class ReadinessWait(NodeContext context, TimeSpan limit, Func<Mo
         {
             var others = await AskAllAsync(routing, isWaiting: true).ConfigureAwait(false);
             Answer[] all = [new(routing.View.Self, readOwnMoves()), .. others];
-            if (!MustWaitFor(others, all) || DescribeRemaining(all, routing) is not { } remaining)
+            seenUnready.UnionWith(
+                others.Where(static other => other.Moves is { IsReady: false }).Select(static other => other.Server.Record.Identity)
+            );
+            if (!MustWaitFor(others, all, seenUnready) || DescribeRemaining(all, routing) is not { } remaining)
             {
                 return;
             }
@@ -88,9 +96,12 @@ internal sealed class ReadinessWait(NodeContext context, TimeSpan limit, Func<Mo
         }
     }
 
-    /// <summary>A server that does not answer may only be busy. It counts as ready and full until it is declared dead.</summary>
-    private static bool MustWaitFor(Answer[] others, Answer[] all) =>
-        others.Any(static other => other.Server.State != MemberState.Leaving && other.Moves is null or { IsReady: true })
+    /// <summary>
+    /// A server that does not answer may only be busy. It counts as ready and full until it is declared dead. A server that has become
+    /// ready during this wait does not count: when the old servers stop, the first new one would otherwise get all requests alone.
+    /// </summary>
+    private static bool MustWaitFor(Answer[] others, Answer[] all, HashSet<NodeIdentity> seenUnready) =>
+        others.Any(other => other.Server.State != MemberState.Leaving && !seenUnready.Contains(other.Server.Record.Identity))
         && all.Any(static answer => answer.Moves is null or { HasEntries: true })
         && !others.Any(static other => other.Moves is { IsAskerReplacement: true });
 
@@ -142,7 +153,7 @@ internal sealed class ReadinessWait(NodeContext context, TimeSpan limit, Func<Mo
     private async Task<Answer> AskAsync(Member server, RoutingSnapshot routing, bool isWaiting)
     {
         var isOld = context.PeerClient.FeaturesOf(server)?.HasFlag(PeerFeatures.SelectiveTransfers) == false;
-        PeerRequest request = isOld ? new SlotInventoryRequest(routing.SlotMap.Hash) : new MovesRequest(isWaiting);
+        PeerRequest request = isOld ? new SlotInventoryRequest(routing.SlotMap.Hash) : new MovesRequest(isWaiting, application);
         var reply = await context.PeerClient.SendAsync(server.Address, request, context.Replication.Timeout, default).ConfigureAwait(false);
         if (reply is not SlotInventoryReply old)
         {

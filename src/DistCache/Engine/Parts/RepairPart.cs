@@ -25,7 +25,7 @@ internal sealed class RepairPart
     private readonly TransferResponder _transfers;
     private readonly Vacancies _vacancies;
 
-    public RepairPart(NodeContext context, DataPath data, MembershipLink membership, TimeSpan readinessWait)
+    public RepairPart(NodeContext context, DataPath data, MembershipLink membership, EngineSeams seams)
     {
         _context = context;
         _copies = data.Copies;
@@ -45,7 +45,7 @@ internal sealed class RepairPart
         _clockCorrection = new ClockCorrection(context, _splitBrain, () => membership.IsRejected);
         ShutdownCheck = new SafeShutdownCheck(context, _copies.Hints, Handoff);
         _vacancies = new Vacancies(context.SystemTime);
-        Readiness = new ReadinessWait(context, readinessWait, ReadMoves);
+        Readiness = new ReadinessWait(context, seams.ReadinessWait, seams.Application, ReadMoves);
     }
 
     public ReadinessWait Readiness { get; }
@@ -148,7 +148,7 @@ internal sealed class RepairPart
     private MovesReply AnswerMoves(NodeIdentity from, MovesRequest request, RequestGuards guards) =>
         ReadMoves() with
         {
-            IsReady = guards.IsOpen && Readiness.Obstacle is null,
+            IsReady = guards.IsOpen && Readiness.IsReadyFor(request.Application),
             IsAskerReplacement = _vacancies.IsFilledBy(from, request.IsWaiting),
         };
 

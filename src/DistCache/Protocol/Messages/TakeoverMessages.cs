@@ -134,7 +134,8 @@ internal sealed record DigestReply(bool IsSameSlotMap, SlotSet Differing) : Peer
 
 /// <summary>Asks a server how far its entries have moved. A new server asks until it is ready.</summary>
 /// <param name="IsWaiting">False in the last request, which says that the sender is ready now.</param>
-internal sealed record MovesRequest(bool IsWaiting) : PeerRequest
+/// <param name="Application">The name of the sender's application.</param>
+internal sealed record MovesRequest(bool IsWaiting, string Application) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Control;
 }
@@ -143,7 +144,7 @@ internal sealed record MovesRequest(bool IsWaiting) : PeerRequest
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 /// <param name="MovingSlots">How many slots the sender has yet to import or to hand off.</param>
 /// <param name="Progress">Rises while entries move to or from the sender.</param>
-/// <param name="IsReady">The sender may get the application's requests.</param>
+/// <param name="IsReady">The sender may get requests, and runs the same application as the asking server.</param>
 /// <param name="HasEntries">The sender has entries of the application.</param>
 /// <param name="IsAskerReplacement">The asking server takes the place of one that has crashed.</param>
 internal sealed record MovesReply(ulong SlotMapHash, int MovingSlots, long Progress, bool IsReady, bool HasEntries, bool IsAskerReplacement)

@@ -80,7 +80,7 @@ internal sealed class CacheCluster : IDisposable
                 };
                 node.Rules = NodeMembership.SettingsOf(settings, node.Address).Rules;
                 var disk = node.Number < disks ? node.Disk.Mount(node.Life) : null;
-                var cache = new CacheProcess(seams, membership, settings, disk, tierDisk);
+                var cache = new CacheProcess(seams, membership, settings, disk, tierDisk, NextApplication);
                 _processes.Add(cache);
                 composed?.Invoke(node, cache);
                 return cache;
@@ -121,6 +121,9 @@ internal sealed class CacheCluster : IDisposable
 
     /// <summary>The memory of the nodes that start from now on, if it is not that of the first start.</summary>
     public long? NextSizeLimit { get; set; }
+
+    /// <summary>The application of the processes that start from now on.</summary>
+    public string NextApplication { get; set; } = "";
 
     public History History => field ??= new(() => Nodes.Any(static node => node.HasHadWrongClock));
 

@@ -51,12 +51,14 @@ internal sealed class CacheProcess : IProcess
     /// <param name="options">Its settings.</param>
     /// <param name="disk">Where it saves its entries; null if it does not.</param>
     /// <param name="tierDisk">Where its cold values move; null if they are evicted.</param>
+    /// <param name="application">The name of its application.</param>
     public CacheProcess(
         Seams seams,
         Func<Seams, MembershipProcess> membership,
         DistCacheOptions options,
         IDisk? disk,
-        SimulatedTierDisk? tierDisk = null
+        SimulatedTierDisk? tierDisk = null,
+        string application = ""
     )
     {
         TierDisk = tierDisk;
@@ -71,6 +73,7 @@ internal sealed class CacheProcess : IProcess
             options,
             new EngineSeams(Membership.View, transport, Clock, seams.Time, seams.Random, seams.Logger)
             {
+                Application = application,
                 Disk = disk,
                 TierDisk = tierDisk,
                 ReadinessWait = options.Cluster.ReadinessWait ?? TimeSpan.Zero,

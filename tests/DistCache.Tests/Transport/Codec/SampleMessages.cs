@@ -120,7 +120,7 @@ internal static class SampleMessages
         yield return new TransferRequest(Slots(), 7, 1 << 16) { SkipsValues = true };
         yield return new TransferRequest(Slots(), 7, 1 << 16) { OnlyUrgent = true, Keys = [Bytes("key")] };
         yield return new ReplicateRequest(Entry with { Age = new(uint.MaxValue, 15, 2) }, Table, IsTemporary: false);
-        yield return new MovesRequest(IsWaiting: true);
+        yield return new MovesRequest(IsWaiting: true, Application: "Shop");
         yield return CompareAndSetRequest.IsAbsent(Bytes("key")) with
         {
             LeavesTombstone = true,

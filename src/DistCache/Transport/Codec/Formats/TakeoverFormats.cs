@@ -104,8 +104,8 @@ internal static class TakeoverFormats
         MessageFormat.Request<MovesRequest>(
             MessageKind.Moves,
             answeredBy: MessageKind.MovesReply,
-            write: (ref writer, request) => writer.Write(request.IsWaiting),
-            read: (ref reader) => new(IsWaiting: reader.ReadBoolean())
+            write: (ref writer, request) => writer.Write(request.IsWaiting).Write(request.Application),
+            read: (ref reader) => new(IsWaiting: reader.ReadBoolean(), Application: reader.ReadText(TransportLimits.ApplicationNameBytes))
         ),
         MessageFormat.Reply<MovesReply>(
             MessageKind.MovesReply,
