@@ -13,8 +13,6 @@ namespace DistCache.Simulation.Moves;
 [Category("Slow")]
 internal sealed class HandoffScenarios
 {
-    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);
-
     [Test]
     public void Stop_WhoseEntriesTheOwnerHas_OffersKeysOnlyToAnEarlierRelease([Values] bool isOwnerOld)
     {
