@@ -3,7 +3,9 @@ import assert from 'node:assert/strict';
 import { Cluster } from 'ioredis';
 
 const [port, password] = process.argv.slice(2);
-const cluster = new Cluster([{ host: '127.0.0.1', port: Number(port) }], { redisOptions: { password } });
+
+// The first error ends this script. By default that includes a first reply that takes over 1 s, as it can while other tests start their nodes.
+const cluster = new Cluster([{ host: '127.0.0.1', port: Number(port) }], { redisOptions: { password }, slotsRefreshTimeout: 30_000 });
 cluster.on('error', error => { console.error(error); process.exit(1); });
 await new Promise(resolve => cluster.once('ready', resolve));
 
