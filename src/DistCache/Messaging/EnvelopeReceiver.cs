@@ -43,10 +43,14 @@ internal sealed class EnvelopeReceiver(
                 // The requester may have stopped waiting for the batch's confirmation, which says the same.
                 sender.PostAsync(from, new Envelope(EnvelopeKind.Unheard, envelope.Number, default, default)).Forget();
                 return false;
-            case EnvelopeKind.Published when !isStopped() && (!channels.IsEmpty || listeners.Find(envelope.ChannelName.Span) is not null):
+            case EnvelopeKind.Published when !isStopped():
                 // A batch never arrives twice. A message that already counts as lost is delivered all the same.
                 losses.TakeMessage(from, envelope.Number);
-                Deliver(from, envelope, isBorrowed);
+                if (!channels.IsEmpty || listeners.Find(envelope.ChannelName.Span) is not null)
+                {
+                    Deliver(from, envelope, isBorrowed);
+                }
+
                 break;
             case EnvelopeKind.Reminder:
                 incoming.Remind(from, envelope.Number);

@@ -18,6 +18,9 @@ internal sealed class EnvelopeSender(NodeContext context, Func<NodeIdentity, Env
     /// <summary>One counter for all outboxes, so that the numbers also rise for a member that was forgotten and returns.</summary>
     private long _batches;
 
+    /// <summary>Raised when a member has accepted a batch, before the batch stops counting as under way.</summary>
+    public event Action<NodeIdentity, IReadOnlyList<Envelope>>? Accepted;
+
     /// <summary>Envelopes are on their way to a member that answers.</summary>
     public bool IsDelivering => _outboxes.Any(static outbox => outbox.Value.IsDelivering);
 
@@ -70,6 +73,11 @@ internal sealed class EnvelopeSender(NodeContext context, Func<NodeIdentity, Env
                     : await context
                         .PeerClient.SendAsync(member, batch, routing, context.Replication.Timeout, CancellationToken.None)
                         .ConfigureAwait(false);
+            if (reply is EnvelopesReply { IsAccepted: true })
+            {
+                Accepted?.Invoke(to, envelopes);
+            }
+
             return reply is PeerFault { Kind: FaultKind.Unsupported }
                 ? await PublishSinglyAsync(member, batch, routing).ConfigureAwait(false)
                 : reply;

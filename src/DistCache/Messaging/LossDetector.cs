@@ -9,8 +9,10 @@ namespace DistCache.Messaging;
 /// <summary>
 /// Notices within two seconds that messages of another member were lost, while anything on this node subscribes.
 /// <list type="number">
-/// <item>Each member numbers its messages. Every second this node asks each member for its last number. A message that has not arrived
-/// within <c>ArrivalTimeout</c> after the reply counts as lost.</item>
+/// <item>Each member numbers its messages. A message that has not arrived within <c>ArrivalTimeout</c> after this node has learned
+/// its number counts as lost.</item>
+/// <item>At first this node asks each member for its last number every second, and enrols with it. Once all members have enrolled this
+/// node, it relies on their <see cref="LossNotifier"/>. Members of earlier releases enrol nobody.</item>
 /// <item>A member that does not answer, or is a member no more, may have sent something before: that counts as a loss too.</item>
 /// <item>A dead member that may only be cut off can send at any time: that counts as a loss every two seconds. See
 /// <see cref="CutOffMembers"/>.</item>
@@ -22,12 +24,14 @@ namespace DistCache.Messaging;
 /// </summary>
 /// <param name="context">What the classes of the node share.</param>
 /// <param name="absenceProbe">Asks the dead members.</param>
+/// <param name="notifier">Watches this node's successor.</param>
 /// <param name="isWatching">Whether a subscriber on this node watches keys.</param>
 /// <param name="messagesLost">Called when published messages may be missing.</param>
 /// <param name="changesLost">Called when changed keys may be missing.</param>
 internal sealed class LossDetector(
     NodeContext context,
     AbsenceProbe absenceProbe,
+    LossNotifier notifier,
     Func<bool> isWatching,
     Action messagesLost,
     Action changesLost
@@ -49,11 +53,18 @@ internal sealed class LossDetector(
     /// </summary>
     private const int RoundsPerCutOffReport = 2;
 
+    /// <summary>
+    /// A member is asked for so many rounds after it or this node has joined or was suspected. By then gossip has given all members the
+    /// same <see cref="MemberRing"/>.
+    /// </summary>
+    private const int RoundsAfterChange = 5;
+
     private readonly Lock _lock = new();
     private readonly CutOffMembers _cutOff = new(context.Routing.Absent, context.SystemTime);
     private readonly Dictionary<NodeIdentity, Sender> _senders = [];
     private BackgroundTasks? _tasks;
     private SlotImportState? _import;
+    private (NodeIdentity, uint Refutation, bool Watches) _enrolment;
     private int _unsettledRounds;
     private int _subscribers;
     private uint _rounds;
@@ -69,12 +80,14 @@ internal sealed class LossDetector(
         lock (_lock)
         {
             _subscribers++;
+            _enrolment = isFirstWatch ? default : _enrolment;
             if (_tasks is null && !_isClosed)
             {
                 _tasks = started = new BackgroundTasks(context.SystemTime, context.Logger);
                 _import = context.Routing.Current.Import;
                 context.Routing.RoutingChanged += Follow;
                 absenceProbe.HasSubscribers = true;
+                notifier.FollowOwnSubscribers(exist: true);
             }
         }
 
@@ -82,27 +95,31 @@ internal sealed class LossDetector(
         {
             if (started is not null || isFirstWatch)
             {
-                Follow(asksAll: true);
+                Follow(isRound: true);
             }
 
             if (started is not null)
             {
                 absenceProbe.AskNow();
-                started.RepeatAsync(nameof(LossDetector), Interval, AskAllAsync).Forget();
+                started.RepeatAsync(nameof(LossDetector), Interval, RunRoundAsync).Forget();
             }
         }
     }
 
-    /// <summary>Unregisters a subscriber. The polling stops with the last subscriber.</summary>
+    /// <summary>Unregisters a subscriber. With the last subscriber this node withdraws from all members.</summary>
     public void Leave()
     {
         lock (_lock)
         {
-            if (--_subscribers == 0)
+            if (--_subscribers > 0 || _isClosed)
             {
-                StopLocked();
+                return;
             }
+
+            StopLocked();
         }
+
+        context.Tasks.Run(nameof(LossDetector), WithdrawAsync);
     }
 
     /// <summary>The node stops.</summary>
@@ -121,6 +138,35 @@ internal sealed class LossDetector(
     /// <summary>Records the arrival of a report of changed keys. Returns false for a duplicate.</summary>
     public bool TakeWrittenKeys(NodeIdentity from, long number) => Take(from, static sender => sender.Changes, number);
 
+    /// <summary>Takes a notice that is meant for this node.</summary>
+    public void Hear(LossNoticeRequest notice)
+    {
+        Sender sender;
+        lock (_lock)
+        {
+            if (_tasks is null)
+            {
+                return;
+            }
+
+            sender = SenderOfLocked(notice.Sender);
+        }
+
+        if (notice.IsMemberSilent)
+        {
+            ReportLoss();
+        }
+
+        SettleAsync(sender, notice.Published, isWatching() ? notice.Changed : 0).Forget();
+    }
+
+    /// <summary>Tells all subscribers and watchers that they may have missed something.</summary>
+    public void ReportLoss()
+    {
+        messagesLost();
+        changesLost();
+    }
+
     private bool Take(NodeIdentity from, Func<Sender, ReceivedNumbers> numbersOf, long number)
     {
         lock (_lock)
@@ -133,31 +179,44 @@ internal sealed class LossDetector(
     {
         context.Routing.RoutingChanged -= Follow;
         absenceProbe.HasSubscribers = false;
+        notifier.FollowOwnSubscribers(exist: false);
         _tasks?.Stop();
         _tasks = null;
         _senders.Clear();
     }
 
-    private Task AskAllAsync()
+    /// <summary>A lost withdrawal costs only messages. A withdrawal that overtakes a new enrolment is undone in the next round.</summary>
+    private async Task WithdrawAsync()
+    {
+        // The last enrolment may still be on its way.
+        await Task.Delay(AnswerTimeout, context.SystemTime).ConfigureAwait(false);
+        var routing = context.Routing.Current;
+        var withdrawal = new LastNumbersRequest(routing.View.Self.Record.Identity, Watches: false) { Withdraws = true };
+        foreach (var member in Volatile.Read(ref _subscribers) == 0 ? routing.Others : [])
+        {
+            context.PeerClient.SendAsync(member.Address, withdrawal, AnswerTimeout, CancellationToken.None).AsTask().Forget();
+        }
+    }
+
+    private Task RunRoundAsync()
     {
         // Does not wait for the replies: a silent member must not delay the next round.
-        Follow(asksAll: true);
+        Follow(isRound: true);
         if (Interlocked.Increment(ref _rounds) % RoundsPerCutOffReport == 0 && _cutOff.TakeReport())
         {
-            messagesLost();
-            changesLost();
+            ReportLoss();
         }
 
         return Task.CompletedTask;
     }
 
-    private void Follow() => Follow(asksAll: false);
+    private void Follow() => Follow(isRound: false);
 
-    /// <summary>Compares the members with those that were known, and asks the new ones or all of them.</summary>
-    private void Follow(bool asksAll)
+    /// <summary>Compares the members with those that were known, and asks those that are new or due.</summary>
+    private void Follow(bool isRound)
     {
         var routing = context.Routing.Current;
-        List<(Member Member, Sender Sender)> asked = [];
+        List<(Member Member, Sender Sender)> asked;
         bool isOneGone,
             isImporting;
         lock (_lock)
@@ -167,20 +226,11 @@ internal sealed class LossDetector(
                 return;
             }
 
-            foreach (var member in routing.LiveMembers)
-            {
-                var sender = SenderOfLocked(member.Record.Identity);
-                if (!routing.IsSelf(member) && (asksAll || !sender.IsMember))
-                {
-                    asked.Add((member, sender));
-                }
-
-                (sender.IsMember, sender.RoundsAway) = (true, 0);
-            }
+            asked = SelectAskedLocked(routing, isRound);
 
             // This node counts as a member too: with a new incarnation it has dropped its entries, which subscribers may still have cached.
             isOneGone = HasOneGoneLocked([.. routing.LiveMembers.Select(static member => member.Record.Identity)]);
-            isImporting = asksAll && IsImportingLocked(routing.Import);
+            isImporting = isRound && IsImportingLocked(routing.Import);
         }
 
         if (isOneGone)
@@ -194,6 +244,34 @@ internal sealed class LossDetector(
         }
 
         asked.ForEach(one => AskAsync(one.Member, one.Sender, routing.View.Self.Record.Identity).Forget());
+    }
+
+    private List<(Member, Sender)> SelectAskedLocked(RoutingSnapshot routing, bool isRound)
+    {
+        var enrolment = (routing.View.Self.Record.Identity, routing.View.Self.Record.Refutation, isWatching());
+        var hasSelfChanged = enrolment != _enrolment;
+        _enrolment = enrolment;
+
+        // A member that has not enrolled this node does not report its successor either.
+        var isRingBroken = routing.Others.Any(member => !SenderOfLocked(member.Record.Identity).HasEnrolled);
+        List<(Member, Sender)> asked = [];
+        foreach (var member in routing.LiveMembers)
+        {
+            var sender = SenderOfLocked(member.Record.Identity);
+            if (hasSelfChanged || !sender.IsMember || member.State != MemberState.Alive)
+            {
+                sender.RoundsToAsk = RoundsAfterChange;
+            }
+
+            if (!routing.IsSelf(member) && (!sender.IsMember || (isRound && (isRingBroken || sender.RoundsToAsk > 0))))
+            {
+                asked.Add((member, sender));
+            }
+
+            (sender.IsMember, sender.RoundsAway) = (true, 0);
+        }
+
+        return asked;
     }
 
     private bool HasOneGoneLocked(HashSet<NodeIdentity> members)
@@ -241,24 +319,38 @@ internal sealed class LossDetector(
 
     private async Task AskAsync(Member member, Sender sender, NodeIdentity self)
     {
-        var watches = isWatching();
+        var request = new LastNumbersRequest(self, isWatching()) { Enrols = true };
         var reply = await context
-            .PeerClient.SendAsync(member.Address, new LastNumbersRequest(self, watches), AnswerTimeout, CancellationToken.None)
+            .PeerClient.SendAsync(member.Address, request, AnswerTimeout, CancellationToken.None)
             .ConfigureAwait(false);
-        var (areMessagesLost, areChangesLost) = (true, true);
         if (reply is LastNumbersReply last && last.Sender == member.Record.Identity)
         {
-            await Task.Delay(ArrivalTimeout, context.SystemTime).ConfigureAwait(false);
             lock (_lock)
             {
-                areMessagesLost = sender.Messages.Settle(last.Published);
-                areChangesLost = watches && sender.Changes.Settle(last.Changed);
+                (sender.HasEnrolled, sender.RoundsToAsk) = (last.HasEnrolled, Math.Max(0, sender.RoundsToAsk - 1));
             }
+
+            await SettleAsync(sender, last.Published, request.Watches ? last.Changed : 0).ConfigureAwait(false);
         }
         else if (reply is PeerFault { Kind: FaultKind.Unsupported })
         {
             // A node of release 0.1 publishes nothing, and does not report what it writes.
-            areMessagesLost = false;
+            changesLost();
+        }
+        else
+        {
+            ReportLoss();
+        }
+    }
+
+    private async Task SettleAsync(Sender sender, long published, long changed)
+    {
+        await Task.Delay(ArrivalTimeout, context.SystemTime).ConfigureAwait(false);
+        bool areMessagesLost,
+            areChangesLost;
+        lock (_lock)
+        {
+            (areMessagesLost, areChangesLost) = (sender.Messages.Settle(published), sender.Changes.Settle(changed));
         }
 
         if (areMessagesLost)
@@ -280,6 +372,12 @@ internal sealed class LossDetector(
         public ReceivedNumbers Changes { get; } = new();
 
         public bool IsMember { get; set; }
+
+        /// <summary>The member tells this node of losses by itself.</summary>
+        public bool HasEnrolled { get; set; }
+
+        /// <summary>How many more rounds the member must answer, even if it has enrolled this node.</summary>
+        public int RoundsToAsk { get; set; }
 
         public int RoundsAway { get; set; }
     }

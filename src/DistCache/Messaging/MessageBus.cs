@@ -30,6 +30,8 @@ internal sealed class MessageBus
     private readonly PeerClient _peerClient;
     private readonly SilentClients _silentClients;
     private readonly LossDetector _losses;
+    private readonly MemberRing _ring;
+    private readonly LossNotifier _notifier;
     private readonly CallbackQueue _callbacks;
     private readonly EnvelopeSender _sender;
     private readonly EnvelopeReceiver _receiver;
@@ -62,10 +64,23 @@ internal sealed class MessageBus
         _outgoing = new OutgoingRequests(_sender, time);
         _incoming = new IncomingRequests(_sender, time);
         _feed = new WrittenKeyFeed(context);
-        _losses = new LossDetector(context, absenceProbe, () => !_watches.IsEmpty, () => ReportLoss(_channels), () => ReportLoss(_watches));
+        _ring = new MemberRing(context);
+        _notifier = new LossNotifier(context, _ring, _sender, _feed, () => Volatile.Read(ref _published));
+        _losses = new LossDetector(
+            context,
+            absenceProbe,
+            _notifier,
+            () => !_watches.IsEmpty,
+            () => ReportLoss(_channels),
+            () => ReportLoss(_watches)
+        );
         _listeners = new ChannelListeners(logger);
         _receiver = new EnvelopeReceiver(_channels, _listeners, _losses, _sender, _incoming, _outgoing, () => IsStopped);
         _batches = new BatchOrder(routingManager, (from, envelope) => _receiver.Accept(from, envelope, isBorrowed: true));
+        _sender.Accepted += _notifier.Confirm;
+        _feed.Acknowledged += _notifier.Confirm;
+        _feed.Numbered += _notifier.ExpectConfirmations;
+        _notifier.SuccessorSilent += _losses.ReportLoss;
         writes.Written += ReportWrite;
         cleaner.Cleared += ReportClear;
     }
@@ -130,6 +145,7 @@ internal sealed class MessageBus
             }
         }
 
+        _notifier.ExpectConfirmations();
         await Task.WhenAll(awaited).WaitAsync(cancellationToken).ConfigureAwait(false);
         return true;
     }
@@ -232,12 +248,18 @@ internal sealed class MessageBus
         return Ack.Instance;
     }
 
-    public LastNumbersReply Handle(LastNumbersRequest last) =>
-        new(
-            _routingManager.Current.View.Self.Record.Identity,
-            _sender.FindFirstUnderWay(last.Sender) - 1 ?? Volatile.Read(ref _published),
-            _feed.LastNumberFor(last.Sender, last.Watches)
-        );
+    public LastNumbersReply Handle(LastNumbersRequest last) => _notifier.Handle(last);
+
+    public Ack Handle(LossNoticeRequest notice)
+    {
+        _ring.PassOn(notice);
+        if (notice.Receivers.Contains(_routingManager.Current.View.Self.Name))
+        {
+            _losses.Hear(notice);
+        }
+
+        return Ack.Instance;
+    }
 
     /// <summary>Called when the node stops. Subscribers receive nothing from now on, so they get a last notification of a loss.</summary>
     public void Stop()

@@ -1,4 +1,5 @@
 using DistCache.Guarding;
+using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
 
@@ -11,8 +12,8 @@ namespace DistCache.Messaging;
 internal sealed class WrittenKeyFeed(NodeContext context)
 {
     /// <summary>
-    /// A member that watches asks for the last numbers each second. A member that has not asked for this long no longer counts as a
-    /// watcher.
+    /// A member that watches asks for the last numbers each second, or <see cref="LossNotifier"/> asks in its name. After this long
+    /// without a question, the member no longer counts as a watcher.
     /// </summary>
     private static readonly TimeSpan WatchLease = TimeSpan.FromSeconds(3);
 
@@ -42,6 +43,15 @@ internal sealed class WrittenKeyFeed(NodeContext context)
     private bool _isSending;
     private volatile bool _isWatched;
     private volatile bool _hasUnreported;
+
+    /// <summary>Raised when a request has got its number.</summary>
+    public event Action? Numbered;
+
+    /// <summary>Raised when a member has acknowledged a request.</summary>
+    public event Action<NodeIdentity, KeysChangedRequest>? Acknowledged;
+
+    /// <summary>The number of the last request.</summary>
+    public long LastNumber => LastNumberFor(default, watches: false);
 
     /// <summary>A member watches keys.</summary>
     public bool IsWatched => _isWatched;
@@ -134,14 +144,23 @@ internal sealed class WrittenKeyFeed(NodeContext context)
             {
                 if (watchers.Contains(member.Record.Identity))
                 {
-                    context.PeerClient.SendAsync(member.Address, request, SendTimeout, CancellationToken.None).AsTask().Forget();
+                    SendAsync(member, request).Forget();
                 }
             }
 
+            Numbered?.Invoke();
             if (Volatile.Read(ref _waitingBytes) < RequestBytes)
             {
                 await Task.Delay(Interval, context.SystemTime).ConfigureAwait(false);
             }
+        }
+    }
+
+    private async Task SendAsync(Member watcher, KeysChangedRequest request)
+    {
+        if (await context.PeerClient.SendAsync(watcher.Address, request, SendTimeout, CancellationToken.None).ConfigureAwait(false) is Ack)
+        {
+            Acknowledged?.Invoke(watcher.Record.Identity, request);
         }
     }
 

@@ -10,6 +10,9 @@ public sealed class MessageScenarios
 
     private static readonly TimeSpan HeardWithin = TimeSpan.FromSeconds(2);
 
+    /// <summary>After this time a new subscriber has stopped asking the members.</summary>
+    private static readonly TimeSpan Enrolment = TimeSpan.FromSeconds(8);
+
     /// <summary>For how long after its death a member counts as possibly cut off, as docs/guarantees.md states.</summary>
     private static readonly TimeSpan ReportedFor = TimeSpan.FromMinutes(5);
 
@@ -52,6 +55,73 @@ public sealed class MessageScenarios
         cluster.Simulation.Run(HeardWithin);
 
         Assert.That((late.Received.Count, late.Missed.Count), Is.EqualTo((0, 1)));
+    }
+
+    [Test]
+    public void Subscribers_AtRest_CostEachMemberOneRequestASecond([Values(3, 12)] int nodes, [Values] bool watches)
+    {
+        using var cluster = new CacheCluster(nodes).Form();
+        var missed = cluster.Nodes.Select(node => Listen(cluster, node, watches)).ToList();
+        cluster.Simulation.Run(Enrolment);
+        missed.ForEach(static calls => calls.Clear());
+        var sent = 0;
+        cluster.Members.Network.Sent = (_, message) =>
+            sent += message is StampedRequest { Request: LastNumbersRequest or LossNoticeRequest } ? 1 : 0;
+
+        Publish(cluster, cluster.Nodes[0], 1);
+        _ = cluster.WriteAsync(cluster.Nodes[0], "k");
+        cluster.Simulation.Run(TimeSpan.FromSeconds(10));
+
+        Assert.That(sent, Is.EqualTo(10 * nodes));
+        Assert.That(missed, Is.All.Empty);
+    }
+
+    /// <summary>The publisher is no neighbour of the subscriber, and loses power before, while or after it notices the loss.</summary>
+    [Test]
+    public void Missed_ForAFirstMessageOverACutLink_IsCalledInTime(
+        [Values(1, 300, 440, 600, null)] int? publisherLivesMilliseconds,
+        [Values(0, 330, 660)] int phaseMilliseconds,
+        [Values] bool watches
+    )
+    {
+        using var cluster = new CacheCluster(5).Form();
+        var (subscriber, publisher) = (cluster.Nodes[0], cluster.Nodes[3]);
+        var key = Enumerable.Range(0, 100).Select(static i => $"k{i}").First(key => !cluster.OwnersOf(key, publisher).Contains(subscriber));
+        var missed = Listen(cluster, subscriber, watches);
+        cluster.Simulation.Run(Enrolment + TimeSpan.FromMilliseconds(phaseMilliseconds));
+        missed.Clear();
+
+        cluster.Members.SetLoss(publisher, subscriber, 1);
+        var lostAt = cluster.Simulation.Elapsed;
+        Publish(cluster, publisher, 1);
+        _ = cluster.WriteAsync(publisher, key);
+        if (publisherLivesMilliseconds is { } lives)
+        {
+            cluster.Simulation.Run(TimeSpan.FromMilliseconds(lives));
+            publisher.Crash(isMachineOff: true);
+        }
+
+        cluster.Simulation.Run(HeardWithin);
+        Assert.That(missed, Has.Some.LessThanOrEqualTo(lostAt + HeardWithin), cluster.Simulation.Describe);
+    }
+
+    [Test]
+    public void Publisher_WhoseNoticesAreLost_RepeatsThemUntilOneIsAcknowledged()
+    {
+        using var cluster = new CacheCluster(3).Form();
+        var missed = Listen(cluster, cluster.Nodes[0], watches: false);
+        cluster.Simulation.Run(Enrolment);
+        cluster.Members.Network.Loses = static message => message is StampedRequest { Request: EnvelopesRequest or LossNoticeRequest };
+        Publish(cluster, cluster.Nodes[2], 1);
+        cluster.Simulation.Run(HeardWithin);
+
+        var notices = 0;
+        cluster.Members.Network.Loses = static _ => false;
+        cluster.Members.Network.Sent = (_, message) =>
+            notices += message is StampedRequest { Request: LossNoticeRequest { Hops: 0 } } ? 1 : 0;
+        cluster.Simulation.Run(3 * HeardWithin);
+
+        Assert.That((missed.Count, notices), Is.EqualTo((1, 1)));
     }
 
     [Test]
@@ -251,6 +321,13 @@ public sealed class MessageScenarios
         var published = new List<(int Number, TimeSpan At, HashSet<Subscriber> To)>();
         for (var i = 0; i < 400; i++)
         {
+            if (i % 100 == 1)
+            {
+                // The next faults hit subscribers that have stopped asking.
+                faults.EndAll();
+                cluster.Simulation.Run(2 * Enrolment);
+            }
+
             if (random.Next(10) == 0)
             {
                 faults.InjectOne();

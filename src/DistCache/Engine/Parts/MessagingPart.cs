@@ -18,6 +18,7 @@ internal sealed class MessagingPart(NodeContext context, DataPath data, AbsenceP
         router.Add<PublishRequest>((_, publish) => Bus.Handle(publish));
         router.Add<KeysChangedRequest>((_, keys) => Bus.Handle(keys));
         router.Add<LastNumbersRequest>((_, last) => Bus.Handle(last));
+        router.Add<LossNoticeRequest>((_, notice) => Bus.Handle(notice));
     }
 
     public void Stop() => Bus.Stop();

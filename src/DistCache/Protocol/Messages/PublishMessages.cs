@@ -35,14 +35,20 @@ internal sealed record KeysChangedRequest(
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
-/// <summary>Asks a member for the numbers of the last messages that it has sent. Only members with a subscriber ask.</summary>
+/// <summary>Asks a member for the numbers of the last messages that it has sent.</summary>
 /// <param name="Sender">The member that asks.</param>
 /// <param name="Watches">
 /// The sender wants a <see cref="KeysChangedRequest"/> whenever keys are modified. This subscription expires unless the sender keeps
-/// asking.
+/// asking, or is enrolled.
 /// </param>
 internal sealed record LastNumbersRequest(NodeIdentity Sender, bool Watches) : PeerRequest
 {
+    /// <summary>The sender has subscribers, and wants a <see cref="LossNoticeRequest"/> whenever they may have lost something.</summary>
+    public bool Enrols { get; init; }
+
+    /// <summary>The sender has no subscribers any more.</summary>
+    public bool Withdraws { get; init; }
+
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
@@ -52,4 +58,24 @@ internal sealed record LastNumbersRequest(NodeIdentity Sender, bool Watches) : P
 /// <param name="Changed">
 /// The number of its last <see cref="KeysChangedRequest"/>. Modifications that no member watched also advance the number, together by one.
 /// </param>
-internal sealed record LastNumbersReply(NodeIdentity Sender, long Published, long Changed) : PeerReply;
+internal sealed record LastNumbersReply(NodeIdentity Sender, long Published, long Changed) : PeerReply
+{
+    /// <summary>The member has accepted <see cref="LastNumbersRequest.Enrols"/>.</summary>
+    public bool HasEnrolled { get; init; }
+}
+
+/// <summary>Tells enrolled members that they may have lost something. The reply is an <see cref="Ack"/>.</summary>
+/// <param name="Sender">The member from which the notice began.</param>
+/// <param name="Published">The sender's published messages up to this number should have arrived.</param>
+/// <param name="Changed">The same for its <see cref="KeysChangedRequest"/>.</param>
+/// <param name="IsMemberSilent">A member does not answer the sender, so anything from that member may be lost.</param>
+internal sealed record LossNoticeRequest(NodeIdentity Sender, long Published, long Changed, bool IsMemberSilent) : PeerRequest
+{
+    /// <summary>The members for which the notice is meant.</summary>
+    public IReadOnlyList<NodeName> Receivers { get; init; } = [];
+
+    /// <summary>How often the notice may still be passed on.</summary>
+    public int Hops { get; init; }
+
+    public override PeerChannel Channel => PeerChannel.Data;
+}

@@ -73,6 +73,7 @@ internal enum MessageKind : uint
     ClearedReply = 75,
 
     // PublishFormats
+    LossNotice = 78,
     Publish = 80,
     KeysChanged = 82,
     LastNumbers = 84,

@@ -194,7 +194,8 @@ internal sealed class CacheProcess : IProcess
         }
 
         var reply =
-            IsReleased && stamped.Request is PublishRequest or KeysChangedRequest or LastNumbersRequest or EnvelopesRequest
+            IsReleased
+            && stamped.Request is PublishRequest or KeysChangedRequest or LastNumbersRequest or EnvelopesRequest or LossNoticeRequest
                 ? new PeerFault(FaultKind.Unsupported, "An unknown kind of request.")
                 : await Engine.Router.HandleAsync(from, stamped.Request, cancellationToken);
         TraceKey(from, stamped.Request, reply);

@@ -202,6 +202,9 @@ internal static class SampleMessages
         yield return new StatusRequest(EventsAfter: 0) { OmitsHotKeys = true };
         yield return new AdminRequest(AdminRequest.ReadSnapshot, "id", 1L << 40);
         yield return new AdminRequest(AdminRequest.RemoveEntry) { Argument = "{}"u8.ToArray() };
+        yield return new LastNumbersRequest(Identity, Watches: false) { Enrols = true };
+        yield return new LastNumbersRequest(Identity, Watches: false) { Withdraws = true };
+        yield return new LossNoticeRequest(Identity, 1L << 40, 1L << 41, IsMemberSilent: true) { Receivers = [Identity.Name], Hops = 256 };
     }
 
     public static IEnumerable<PeerReply> Replies()

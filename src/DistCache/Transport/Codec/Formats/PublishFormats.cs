@@ -35,13 +35,52 @@ internal static class PublishFormats
         MessageFormat.Request<LastNumbersRequest>(
             MessageKind.LastNumbers,
             answeredBy: MessageKind.LastNumbersReply,
-            write: (ref writer, request) => writer.Write(request.Sender).Write(request.Watches),
-            read: (ref reader) => new(Sender: reader.ReadIdentity(), Watches: reader.ReadBoolean())
+            write: (ref writer, request) =>
+            {
+                writer.Write(request.Sender).Write(request.Watches);
+                if (request.Enrols || request.Withdraws)
+                {
+                    writer.Write(request.Enrols).Flag(request.Withdraws);
+                }
+            },
+            read: (ref reader) =>
+                new(Sender: reader.ReadIdentity(), Watches: reader.ReadBoolean())
+                {
+                    Enrols = reader.ReadFlag(),
+                    Withdraws = reader.ReadFlag(),
+                }
         ),
         MessageFormat.Reply<LastNumbersReply>(
             MessageKind.LastNumbersReply,
-            write: (ref writer, reply) => writer.Write(reply.Sender).Write(reply.Published).Write(reply.Changed),
-            read: (ref reader) => new(Sender: reader.ReadIdentity(), Published: reader.ReadInt64(), Changed: reader.ReadInt64())
+            write: (ref writer, reply) => writer.Write(reply.Sender).Write(reply.Published).Write(reply.Changed).Flag(reply.HasEnrolled),
+            read: (ref reader) =>
+                new(Sender: reader.ReadIdentity(), Published: reader.ReadInt64(), Changed: reader.ReadInt64())
+                {
+                    HasEnrolled = reader.ReadFlag(),
+                }
+        ),
+        MessageFormat.Request<LossNoticeRequest>(
+            MessageKind.LossNotice,
+            answeredBy: MessageKind.Ack,
+            write: (ref writer, request) =>
+                writer
+                    .Write(request.Sender)
+                    .Write(request.Published)
+                    .Write(request.Changed)
+                    .Write(request.IsMemberSilent)
+                    .List(request.Receivers, (ref writer, name) => writer.Write(name.ToString()))
+                    .Write(request.Hops),
+            read: (ref reader) =>
+                new(
+                    Sender: reader.ReadIdentity(),
+                    Published: reader.ReadInt64(),
+                    Changed: reader.ReadInt64(),
+                    IsMemberSilent: reader.ReadBoolean()
+                )
+                {
+                    Receivers = reader.ReadList((ref reader) => reader.ReadNodeName()),
+                    Hops = reader.ReadInt32(),
+                }
         ),
         MessageFormat.Request<EnvelopesRequest>(
             MessageKind.Envelopes,

@@ -1,0 +1,327 @@
+using DistCache.Guarding;
+using DistCache.Membership;
+using DistCache.Near;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Messaging;
+
+/// <summary>
+/// Tells the members that have enrolled as subscribers what they may have lost, so that they need not keep asking.
+/// <list type="number">
+/// <item>If a subscriber does not confirm a message in time, this node repeats its last numbers until the subscriber acknowledges them.
+/// While all is confirmed, it sends nothing.</item>
+/// <item>A publisher that dies or is cut off cannot do that. So this node also reports the silence of its successor in the
+/// <see cref="MemberRing"/>.</item>
+/// <item>A notice that is not acknowledged at once also travels along that ring, which gets it around a cut link.</item>
+/// </list>
+/// <see cref="LossDetector"/> is the subscriber's side.
+/// </summary>
+/// <param name="context">What the classes of the node share.</param>
+/// <param name="ring">Watches the successor, and passes notices on.</param>
+/// <param name="sender">Knows which published messages are still on their way.</param>
+/// <param name="feed">Numbers the reports of written keys.</param>
+/// <param name="lastPublished">Returns the number of the last published message.</param>
+internal sealed class LossNotifier(
+    NodeContext context,
+    MemberRing ring,
+    EnvelopeSender sender,
+    WrittenKeyFeed feed,
+    Func<long> lastPublished
+)
+{
+    // A notice is on the ring 450 ms after a lost message. If this node dies before that, its predecessor reports it within 1.5 s more.
+    private const int ChecksUntilOverdue = 5;
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan DetourDelay = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The time between two notices of numbers to one subscriber, and the time-out of a notice.</summary>
+    private static readonly TimeSpan RepeatInterval = TimeSpan.FromMilliseconds(500);
+
+    private readonly TimeProvider _time = context.SystemTime;
+    private readonly Lock _lock = new();
+    private readonly Dictionary<NodeIdentity, Subscriber> _subscribers = [];
+
+    /// <summary>The last numbers at each of the latest checks.</summary>
+    private readonly Queue<(long Published, long Changed)> _recent = new();
+
+    private bool _hasOwnSubscribers;
+    private bool _isWatching;
+    private bool _isChecking;
+
+    /// <summary>Raised for the subscribers on this node.</summary>
+    public event Action? SuccessorSilent;
+
+    private NodeIdentity Self => context.Routing.Current.View.Self.Record.Identity;
+
+    public LastNumbersReply Handle(LastNumbersRequest request)
+    {
+        var published = lastPublished();
+        var reply = new LastNumbersReply(
+            Self,
+            sender.FindFirstUnderWay(request.Sender) - 1 ?? published,
+            feed.LastNumberFor(request.Sender, request.Watches)
+        );
+        if (request.Withdraws)
+        {
+            lock (_lock)
+            {
+                _subscribers.Remove(request.Sender);
+            }
+        }
+
+        if (!request.Enrols || sender.Find(request.Sender) is null)
+        {
+            return reply;
+        }
+
+        Enrol(request, reply);
+        return reply with { HasEnrolled = true };
+    }
+
+    /// <summary>Subscribers on this node rely on its watch of the successor too.</summary>
+    public void FollowOwnSubscribers(bool exist)
+    {
+        lock (_lock)
+        {
+            _hasOwnSubscribers = exist;
+            if (exist && !context.IsLocalCache)
+            {
+                BeginWatchLocked();
+            }
+        }
+    }
+
+    /// <summary>Records that a member has accepted a batch.</summary>
+    public void Confirm(NodeIdentity member, IReadOnlyList<Envelope> envelopes)
+    {
+        lock (_lock)
+        {
+            if (_subscribers.TryGetValue(member, out var subscriber))
+            {
+                foreach (var envelope in envelopes.Where(static envelope => envelope.Kind == EnvelopeKind.Published))
+                {
+                    subscriber.Messages.Add(envelope.Number);
+                }
+            }
+        }
+    }
+
+    /// <summary>Records that a member has received a report of written keys.</summary>
+    public void Confirm(NodeIdentity member, KeysChangedRequest report)
+    {
+        lock (_lock)
+        {
+            _subscribers.GetValueOrDefault(member)?.Changes?.Add(report.Number);
+        }
+    }
+
+    /// <summary>Called after a number was used. Runs a timer until all subscribers have confirmed it.</summary>
+    public void ExpectConfirmations()
+    {
+        lock (_lock)
+        {
+            if (_isChecking || !HasUnconfirmedLocked())
+            {
+                return;
+            }
+
+            _isChecking = true;
+            _recent.Clear();
+        }
+
+        context.Tasks.RepeatAsync(nameof(LossNotifier), CheckInterval, async () => Check(), TryEndChecks).Forget();
+    }
+
+    private void Enrol(LastNumbersRequest request, LastNumbersReply reply)
+    {
+        lock (_lock)
+        {
+            // Only the first request settles numbers. A later one may be a duplicate, whose reply nobody reads.
+            if (!_subscribers.TryGetValue(request.Sender, out var subscriber))
+            {
+                _subscribers[request.Sender] = subscriber = new Subscriber(SettledUpTo(reply.Published));
+            }
+
+            subscriber.Changes = request.Watches ? subscriber.Changes ?? SettledUpTo(reply.Changed) : null;
+            BeginWatchLocked();
+        }
+    }
+
+    private void BeginWatchLocked()
+    {
+        if (!_isWatching)
+        {
+            _isWatching = true;
+            context.Tasks.RepeatAsync(nameof(MemberRing), LossDetector.Interval, WatchAsync, TryEndWatch).Forget();
+        }
+    }
+
+    private static ReceivedNumbers SettledUpTo(long number)
+    {
+        var numbers = new ReceivedNumbers();
+        numbers.Settle(number);
+        return numbers;
+    }
+
+    private async Task WatchAsync()
+    {
+        lock (_lock)
+        {
+            // The feed forgets a watcher that does not ask.
+            foreach (var (member, _) in LiveSubscribersLocked().Where(static live => live.Subscriber.Changes is not null))
+            {
+                feed.LastNumberFor(member.Record.Identity, watches: true);
+            }
+        }
+
+        // A subscriber that was declared dead may be back.
+        ExpectConfirmations();
+        if (!await ring.IsSuccessorSilentAsync().ConfigureAwait(false))
+        {
+            return;
+        }
+
+        (Member Member, Subscriber Subscriber)[] all;
+        lock (_lock)
+        {
+            all = [.. LiveSubscribersLocked()];
+            Array.ForEach(all, static live => live.Subscriber.Silences++);
+        }
+
+        NotifyAsync(all, new LossNoticeRequest(Self, Published: 0, Changed: 0, IsMemberSilent: true)).Forget();
+        SuccessorSilent?.Invoke();
+        ExpectConfirmations();
+    }
+
+    private bool TryEndWatch()
+    {
+        var view = context.Routing.Members;
+        lock (_lock)
+        {
+            foreach (var identity in _subscribers.Keys)
+            {
+                if (view.Find(identity.Name) is not { State: not MemberState.Left } member || member.Record.Identity != identity)
+                {
+                    _subscribers.Remove(identity);
+                }
+            }
+
+            _isWatching = _hasOwnSubscribers || _subscribers.Count > 0;
+            return !_isWatching;
+        }
+    }
+
+    private void Check()
+    {
+        List<(Member Member, Subscriber Subscriber, LossNoticeRequest Notice)> due = [];
+        lock (_lock)
+        {
+            _recent.Enqueue((lastPublished(), feed.LastNumber));
+            if (_recent.Count <= ChecksUntilOverdue)
+            {
+                return;
+            }
+
+            var (overdue, now) = (_recent.Dequeue(), _time.GetTimestamp());
+            foreach (var (member, subscriber) in LiveSubscribersLocked())
+            {
+                var published = Math.Min(overdue.Published, sender.FindFirstUnderWay(member.Record.Identity) - 1 ?? long.MaxValue);
+                if (now >= subscriber.NextNotice && subscriber.Lacks(published, overdue.Changed))
+                {
+                    due.Add((member, subscriber, new LossNoticeRequest(Self, published, overdue.Changed, subscriber.LacksSilence)));
+                }
+            }
+        }
+
+        foreach (var alike in due.GroupBy(static one => one.Notice, static one => (one.Member, one.Subscriber)))
+        {
+            NotifyAsync([.. alike], alike.Key).Forget();
+        }
+    }
+
+    private bool TryEndChecks()
+    {
+        lock (_lock)
+        {
+            _isChecking = HasUnconfirmedLocked();
+            return !_isChecking;
+        }
+    }
+
+    private bool HasUnconfirmedLocked()
+    {
+        if (_subscribers.Count == 0)
+        {
+            return false;
+        }
+
+        var (published, changed) = (lastPublished(), feed.LastNumber);
+        return LiveSubscribersLocked().Any(live => live.Subscriber.Lacks(published, changed));
+    }
+
+    private IEnumerable<(Member Member, Subscriber Subscriber)> LiveSubscribersLocked()
+    {
+        foreach (var member in context.Routing.Current.Others)
+        {
+            if (_subscribers.TryGetValue(member.Record.Identity, out var subscriber))
+            {
+                yield return (member, subscriber);
+            }
+        }
+    }
+
+    private async Task NotifyAsync((Member Member, Subscriber Subscriber)[] receivers, LossNoticeRequest notice)
+    {
+        var sent = Array.ConvertAll(receivers, receiver => TrySendAsync(receiver.Member, receiver.Subscriber, notice));
+        await Task.Delay(DetourDelay, _time).ConfigureAwait(false);
+        var unreached = receivers.Where((_, index) => sent[index] is not { IsCompletedSuccessfully: true, Result: true });
+        ring.PassOn(notice with { Receivers = [.. unreached.Select(static one => one.Member.Name)], Hops = SwimTiming.MaximumMembers });
+    }
+
+    private async Task<bool> TrySendAsync(Member member, Subscriber subscriber, LossNoticeRequest notice)
+    {
+        long silences;
+        lock (_lock)
+        {
+            (subscriber.NextNotice, silences) = (_time.After(RepeatInterval), notice.IsMemberSilent ? subscriber.Silences : 0);
+        }
+
+        var direct = notice with { Receivers = [member.Name] };
+        if (
+            await context.PeerClient.SendAsync(member.Address, direct, RepeatInterval, CancellationToken.None).ConfigureAwait(false)
+            is not Ack
+        )
+        {
+            return false;
+        }
+
+        lock (_lock)
+        {
+            subscriber.Messages.Settle(notice.Published);
+            subscriber.Changes?.Settle(notice.Changed);
+            subscriber.ConfirmedSilences = Math.Max(subscriber.ConfirmedSilences, silences);
+            return true;
+        }
+    }
+
+    /// <summary>What one member has received, or knows to be lost. Used under the lock.</summary>
+    private sealed class Subscriber(ReceivedNumbers messages)
+    {
+        public ReceivedNumbers Messages => messages;
+
+        /// <summary>Null if the member watches no keys.</summary>
+        public ReceivedNumbers? Changes { get; set; }
+
+        /// <summary>How often this node's successor was silent.</summary>
+        public long Silences { get; set; }
+
+        public long ConfirmedSilences { get; set; }
+
+        public long NextNotice { get; set; } = long.MinValue;
+
+        public bool LacksSilence => ConfirmedSilences < Silences;
+
+        public bool Lacks(long published, long changed) => LacksSilence || Messages.UpTo < published || Changes?.UpTo < changed;
+    }
+}
