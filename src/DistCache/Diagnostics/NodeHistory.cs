@@ -61,7 +61,7 @@ internal sealed class NodeHistory(Func<MemoryFigures> readMemory, TimeProvider t
     {
         using var detached = Guard.DetachFromCaller();
         ITimer? timer = null;
-        timer = timers.CreateGuardedTimer(Tick, null, tick, tick);
+        timer = TimerGrid.For(timers).CreateGuardedTimer(Tick, null, tick, tick);
         return timer;
 
         void Tick(object? _)

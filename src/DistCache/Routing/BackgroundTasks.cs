@@ -54,7 +54,7 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
     public void Tick(string part, TimeSpan interval, Action tick, TimeProvider timers)
     {
         using var detached = Guard.DetachFromCaller();
-        Stopping.OnCancel(timers.CreateGuardedTimer(_ => tick(), null, interval, interval, part, Failures).Dispose);
+        Stopping.OnCancel(TimerGrid.For(timers).CreateGuardedTimer(_ => tick(), null, interval, interval, part, Failures).Dispose);
     }
 
     private async Task RetryAsync(string part, TimeSpan within, Func<Task<bool>> attempt)
@@ -85,7 +85,7 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
 
     private async Task RunAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone)
     {
-        using var timer = new PeriodicTimer(interval, time);
+        using var timer = new PeriodicTimer(interval, TimerGrid.For(time));
         using var stop = Stopping.OnCancel(timer.Dispose);
 
         // The loop also ends if the garbage collector finalizes the timer, when nothing refers to its TimeProvider any more.

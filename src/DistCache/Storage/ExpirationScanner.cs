@@ -109,7 +109,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         // Otherwise the timer would keep the async locals of the first writer.
         using var detached = Guard.DetachFromCaller();
         ITimer? timer = null;
-        timer = time.CreateGuardedTimer(Tick, null, EntryStore.SweepInterval, EntryStore.SweepInterval);
+        timer = TimerGrid.For(time).CreateGuardedTimer(Tick, null, EntryStore.SweepInterval, EntryStore.SweepInterval);
         return timer;
 
         void Tick(object? _)

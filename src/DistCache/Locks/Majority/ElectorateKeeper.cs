@@ -20,7 +20,10 @@ internal sealed class ElectorateKeeper(
 )
 {
     /// <summary>How often <see cref="Tick"/> is to be called.</summary>
-    public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
+    public static readonly TimeSpan Interval = TimerGrid.Step;
+
+    /// <summary>The interval of the additional ticks while this server waits for its turn.</summary>
+    private static readonly TimeSpan WaitingInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>The delay for each rank, and between two rounds without progress. A change takes a few round trips.</summary>
     private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(400);
@@ -31,6 +34,7 @@ internal sealed class ElectorateKeeper(
     private volatile bool _isReleased;
     private long _joinedAt;
     private int _isBusy;
+    private bool _isTickScheduled;
 
     // Only the running tick uses these fields.
     private (MembershipView? View, VoterState? State) _agreed;
@@ -97,6 +101,11 @@ internal sealed class ElectorateKeeper(
                 ).ConfigureAwait(false);
                 BeginWait(isRetry: ReferenceEquals(before.Electorate, localVoter.State.Electorate));
             }
+
+            if (_wait is not null && !Interlocked.Exchange(ref _isTickScheduled, true))
+            {
+                context.Tasks.Run(nameof(ElectorateKeeper), TickSoonAsync);
+            }
         }
         catch (Exception exception)
         {
@@ -106,6 +115,14 @@ internal sealed class ElectorateKeeper(
         {
             Volatile.Write(ref _isBusy, 0);
         }
+    }
+
+    private async Task TickSoonAsync()
+    {
+        await Task.Delay(WaitingInterval, context.Time).ConfigureAwait(false);
+        Volatile.Write(ref _isTickScheduled, false);
+        context.Tasks.Stopping.ThrowIfCancellationRequested();
+        Tick();
     }
 
     private bool IsDue()

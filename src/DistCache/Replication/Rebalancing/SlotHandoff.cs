@@ -112,6 +112,13 @@ internal sealed class SlotHandoff(
         var offered = routing.IsTemporaryReplica && _offered.Epoch == routing.Epoch ? _offered.UpTo : 0;
         var (releasedBefore, refusedBefore) = (Released, Refused);
         var (foreign, incomplete) = (Foreign(routing), outdated.BeginHandoff(routing));
+        if (foreign.IsEmpty && _fetchers is [])
+        {
+            _offered = (routing.Epoch, limit);
+            NoteHeld([], routing);
+            return;
+        }
+
         incomplete.UnionWith(await FindFetchedSlotsAsync(routing).ConfigureAwait(false));
         incomplete.IntersectWith(foreign);
         foreign.ExceptWith(incomplete);

@@ -35,8 +35,18 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
     /// </summary>
     private static readonly TimeSpan BatchPause = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>
+    /// A round costs messages for each member. So a node that has nothing new to offer skips one round for each so many other owners.
+    /// </summary>
+    private const int OwnersPerSkippedRound = 10;
+
     private Dictionary<NodeIdentity, Dictionary<Slot, ulong>> _agreedClocks = [];
     private NodeIdentity _agreedAs;
+
+    /// <summary>The members and this node's entries at the last round, and the clock when a round first found them so.</summary>
+    private (RoutingSnapshot? Routing, long Digest, ulong Since) _unchanged;
+
+    private int _roundsToSkip;
 
     public async Task RunAsync()
     {
@@ -51,7 +61,7 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
         stable.Note();
         var isNobodyMissing = IsNobodyMissing;
         var routing = context.Routing.Current;
-        if (routing.SelfIndex < 0 || !routing.Import.IsComplete)
+        if (routing.SelfIndex < 0 || !routing.Import.IsComplete || TrySkipRound(routing))
         {
             return;
         }
@@ -77,6 +87,19 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
         hints.HaveCompared(upTo, except: differing);
         lagging.HaveCompared(upTo, except: differing);
         await ConfirmAsync(upTo, own, routing, isNobodyMissing).ConfigureAwait(false);
+        var hasOfferedAll = differing.Count == 0 && upTo >= _unchanged.Since;
+        _roundsToSkip = hasOfferedAll ? (routing.Owners.Length - 1) / OwnersPerSkippedRound : 0;
+    }
+
+    private bool TrySkipRound(RoutingSnapshot routing)
+    {
+        var digest = context.Store.HeldSlots().Aggregate(0L, (sum, slot) => unchecked(sum + context.Store.DigestOf(slot)));
+        if (_unchanged.Routing != routing || _unchanged.Digest != digest || lagging.All.Count > 0)
+        {
+            (_unchanged, _roundsToSkip) = ((routing, digest, context.Clock.Current), 0);
+        }
+
+        return _roundsToSkip-- > 0;
     }
 
     /// <summary>

@@ -20,13 +20,16 @@ internal sealed class LeanKeepAlive : IDisposable
     {
         (_delayMilliseconds, _timeout, _ping, _giveUp) = ((long)delay.TotalMilliseconds, timeout, ping, giveUp);
         _timer = TimeProvider.System.CreateDetachedTimer(static keepAlive => ((LeanKeepAlive)keepAlive!).Check(), this);
-        _timer.Change(delay, Timeout.InfiniteTimeSpan);
+        CheckAfter(delay);
     }
 
     /// <summary>Records that bytes have arrived.</summary>
     public void Heard() => Volatile.Write(ref _heardAt, Environment.TickCount64);
 
     public void Dispose() => _timer.Dispose();
+
+    /// <summary>A node has several connections to each member, and their checks must not each wake the thread pool.</summary>
+    private void CheckAfter(TimeSpan delay) => _timer.Change(TimerGrid.RoundUp(delay), Timeout.InfiniteTimeSpan);
 
     private void Check()
     {
@@ -37,13 +40,13 @@ internal sealed class LeanKeepAlive : IDisposable
         }
         else if (now - heardAt < _delayMilliseconds)
         {
-            _timer.Change(TimeSpan.FromMilliseconds(heardAt + _delayMilliseconds - now), Timeout.InfiniteTimeSpan);
+            CheckAfter(TimeSpan.FromMilliseconds(heardAt + _delayMilliseconds - now));
         }
         else
         {
             _pingedAt = now;
             _ping();
-            _timer.Change(_timeout, Timeout.InfiniteTimeSpan);
+            CheckAfter(_timeout);
         }
     }
 }

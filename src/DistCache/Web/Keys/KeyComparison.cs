@@ -5,8 +5,9 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Web;
 
 /// <summary>
-/// Warns if this instance cannot read the cookies of another member. Each instance announces its key when it starts, when it sees a new
-/// member, and when a starting instance asks. Members without derived keys announce nothing and ignore the announcements.
+/// Warns if this instance cannot read the cookies of another member. Each instance announces its key to all members when it starts, and
+/// later to each new member and to each starting instance that asks.
+/// Members without derived keys announce nothing and ignore the announcements.
 /// </summary>
 internal sealed class KeyComparison(
     DistCacheCluster cluster,
@@ -27,14 +28,14 @@ internal sealed class KeyComparison(
 
     // The cluster makes one call at a time to each of the two handlers, and each set belongs to one handler.
     private readonly HashSet<KeyAnnouncement> _reported = [];
-    private HashSet<(string, long)> _members = [];
+    private HashSet<(string Name, long Incarnation)> _members = [];
     private IDisposable? _subscription;
 
     public void Start()
     {
         _subscription = cluster.Subscribe(Channel, Receive, static () => { });
         cluster.ViewChanged += GreetNewMembers;
-        AnnounceAsync(wantsAnswers: true).Forget();
+        AnnounceAsync(to: null).Forget();
     }
 
     public void Dispose()
@@ -52,9 +53,9 @@ internal sealed class KeyComparison(
             where member is { IsSelf: false, State: MemberState.Alive }
             select (member.NodeName, member.Incarnation),
         ];
-        if (!_members.IsSubsetOf(before))
+        foreach (var member in _members.Except(before))
         {
-            AnnounceAsync(wantsAnswers: false).Forget();
+            AnnounceAsync(member.Name).Forget();
         }
     }
 
@@ -67,7 +68,7 @@ internal sealed class KeyComparison(
 
         if (other.WantsAnswers)
         {
-            AnnounceAsync(wantsAnswers: false).Forget();
+            AnnounceAsync(other.NodeName).Forget();
         }
 
         if (_reported.Count >= MaximumReported)
@@ -107,7 +108,8 @@ internal sealed class KeyComparison(
         }
     }
 
-    private async Task AnnounceAsync(bool wantsAnswers)
+    /// <param name="to">The name of a member; null for all members, which then answer.</param>
+    private async Task AnnounceAsync(string? to)
     {
         var own = new KeyAnnouncement(
             cluster.View.Members.First(static member => member.IsSelf).NodeName,
@@ -115,15 +117,22 @@ internal sealed class KeyComparison(
             _application,
             _program,
             storedRing == StoredKeyRing.Use,
-            wantsAnswers
+            WantsAnswers: to is null
         );
         try
         {
-            await cluster.PublishAsync(Channel, own.ToBytes()).ConfigureAwait(false);
+            if (to is null)
+            {
+                await cluster.PublishAsync(Channel, own.ToBytes()).ConfigureAwait(false);
+            }
+            else
+            {
+                await cluster.SendAsync(to, Channel, own.ToBytes()).ConfigureAwait(false);
+            }
         }
         catch (DistCacheUnavailableException)
         {
-            // The node has stopped or cannot start. If it joins later, it announces its key to the members that it then sees.
+            // One of the two nodes has stopped or has not joined. If they meet later, each greets the other as a new member.
         }
     }
 }
