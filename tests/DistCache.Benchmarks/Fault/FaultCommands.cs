@@ -16,6 +16,7 @@ internal static class FaultCommands
         ["tombstones"] = arguments => TombstoneNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["deploy"] = arguments => DeployNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["deploy-instance"] = DeployInstance.Serve,
+        ["crowd"] = arguments => CrowdNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["node"] = arguments => FaultNode.ServeAsync(arguments).GetAwaiter().GetResult(),
     };
 }

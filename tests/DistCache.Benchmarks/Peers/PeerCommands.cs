@@ -1,3 +1,4 @@
+using DistCache.Benchmarks.Peers.Everyday;
 using DistCache.Benchmarks.Peers.Farm;
 
 namespace DistCache.Benchmarks.Peers;
@@ -10,6 +11,8 @@ internal static class PeerCommands
         ["chart"] = FarmChart.Draw,
         ["neighbour"] = arguments => NeighbourNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["farm-instance"] = FarmInstance.Serve,
+        ["everyday"] = arguments => EverydayNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
+        ["site-instance"] = SiteInstance.Serve,
         ["get"] = arguments => GetNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["set"] = arguments => SetNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["change"] = arguments => ChangeNumbers.RunAsync(arguments).GetAwaiter().GetResult(),

@@ -66,14 +66,18 @@ internal sealed partial class RedisSide : IDisposable
     /// <inheritdoc cref="CreateClient()"/>
     /// <param name="address">The address of the server, or of one server of a Redis Cluster.</param>
     /// <param name="certificateHash">For TLS: the SHA-256 hash of the only certificate that the client accepts.</param>
-    public static ServiceProvider CreateClient(string address, string? certificateHash = null)
+    public static ServiceProvider CreateClient(string address, string? certificateHash = null) =>
+        ClientServices(address, certificateHash).BuildServiceProvider();
+
+    /// <inheritdoc cref="CreateClient(string, string)"/>
+    public static IServiceCollection ClientServices(string address, string? certificateHash)
     {
         ThreadPool.SetMinThreads(Environment.ProcessorCount + 1, 1);
         var client = ConfigurationOptions.Parse(address);
         client.Ssl = certificateHash is not null;
         client.CertificateValidation += (_, certificate, _, _) =>
             certificate is not null && certificate.GetCertHashString(HashAlgorithmName.SHA256) == certificateHash;
-        return new ServiceCollection().AddStackExchangeRedisCache(options => options.ConfigurationOptions = client).BuildServiceProvider();
+        return new ServiceCollection().AddStackExchangeRedisCache(options => options.ConfigurationOptions = client);
     }
 
     /// <summary>A connection of StackExchange.Redis. The pool gets one more thread, as in <see cref="CreateClient()"/>.</summary>

@@ -9,8 +9,6 @@ internal sealed record CallsResult(float[] GetMilliseconds, int Misses, int Fail
 /// <summary>The callers of one instance, in an open loop. A latency counts from when the call was due, so a stall hides nothing.</summary>
 internal sealed class DeployCalls
 {
-    private const int GetsPerSecond = 50;
-
     private readonly DeployEntries _entries;
     private readonly DeploySetup _setup;
     private readonly int _instance;
@@ -24,10 +22,10 @@ internal sealed class DeployCalls
     private int _misses;
     private int _failures;
 
-    public DeployCalls(DeployEntries entries, DeploySetup setup, int instance, int writesPerSecond)
+    public DeployCalls(DeployEntries entries, DeploySetup setup, int instance, int getsPerSecond, int writesPerSecond)
     {
         (_entries, _setup, _instance) = (entries, setup, instance);
-        _running = Task.WhenAll(StartAsync(GetsPerSecond, GetAsync), StartAsync(writesPerSecond, _ => WriteAsync()));
+        _running = Task.WhenAll(StartAsync(getsPerSecond, GetAsync), StartAsync(writesPerSecond, _ => WriteAsync()));
     }
 
     public async Task<CallsResult> StopAsync()

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using DistCache.Benchmarks.Peers.Everyday;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
@@ -15,9 +16,21 @@ internal enum DeployStep
     StartCalls,
     StopCalls,
     Check,
+
+    // Only a SiteInstance follows these orders.
+    ReadFootprint,
+    FillBothSides,
+    TakeTurn,
 }
 
-internal sealed record DeployOrder(DeployStep Step, int Owners = 0, int WritesPerSecond = 0, Dictionary<int, int>? Versions = null);
+internal sealed record DeployOrder(
+    DeployStep Step,
+    int Owners = 0,
+    int GetsPerSecond = 50,
+    int WritesPerSecond = 0,
+    Dictionary<int, int>? Versions = null,
+    Turn? Turn = null
+);
 
 /// <summary>An outdated entry is older than its last acknowledged write.</summary>
 internal sealed record CheckResult(int Keys, int Lost, int Outdated);
@@ -38,19 +51,24 @@ internal sealed class DeployInstance(IServiceProvider services, DeploySetup setu
     public static void Serve(Arguments arguments)
     {
         var (setup, index) = (new DeploySetup(arguments), arguments.Number("index", 0));
-        using var host = Build(arguments, setup, FaultNode.NameOf(index));
+        using var host = CreateBuilder(arguments, setup, FaultNode.NameOf(index)).Build();
         host.Start();
-        var instance = new DeployInstance(host.Services, setup, index);
+        FollowOrders(host, new DeployInstance(host.Services, setup, index).DoAsync);
+    }
+
+    /// <summary>Blocks until the input ends, and then stops the host.</summary>
+    public static void FollowOrders(IHost host, Func<DeployOrder, Task<object>> follow)
+    {
         while (Console.ReadLine() is { } line)
         {
-            var answer = instance.DoAsync(JsonSerializer.Deserialize<DeployOrder>(line)!).GetAwaiter().GetResult();
+            var answer = follow(JsonSerializer.Deserialize<DeployOrder>(line)!).GetAwaiter().GetResult();
             Console.WriteLine(JsonSerializer.Serialize(answer));
         }
 
         host.StopAsync().GetAwaiter().GetResult();
     }
 
-    private static IHost Build(Arguments arguments, DeploySetup setup, string name)
+    public static HostApplicationBuilder CreateBuilder(Arguments arguments, DeploySetup setup, string name)
     {
         var builder = Host.CreateApplicationBuilder(new HostApplicationBuilderSettings { ContentRootPath = AppContext.BaseDirectory });
         builder
@@ -68,10 +86,10 @@ internal sealed class DeployInstance(IServiceProvider services, DeploySetup setu
             options.Memory.SizeLimit = setup.SizeLimitBytes;
             Array.ForEach(arguments.Text("seeds", "").Split(','), options.Cluster.Seeds.Add);
         });
-        return builder.Build();
+        return builder;
     }
 
-    private async Task<object> DoAsync(DeployOrder order)
+    public async Task<object> DoAsync(DeployOrder order)
     {
         switch (order.Step)
         {
@@ -85,7 +103,7 @@ internal sealed class DeployInstance(IServiceProvider services, DeploySetup setu
             case DeployStep.Fill:
                 return await FillAsync();
             case DeployStep.StartCalls:
-                _calls = new(_entries, setup, index, order.WritesPerSecond);
+                _calls = new(_entries, setup, index, order.GetsPerSecond, order.WritesPerSecond);
                 return true;
             case DeployStep.StopCalls:
                 return await _calls!.StopAsync();

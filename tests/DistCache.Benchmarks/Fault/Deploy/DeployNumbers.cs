@@ -45,7 +45,7 @@ internal sealed class DeployNumbers(DeploySetup setup, DeployPlatform platform)
         await platform.SettleAsync();
 
         // One writer is enough to saturate a small machine.
-        RequireAllKeys(await instances[0].AskAsync<int>(new(DeployStep.Fill)));
+        setup.RequireAllKeys(await instances[0].AskAsync<int>(new(DeployStep.Fill)));
         await platform.SettleAsync();
     }
 
@@ -110,24 +110,14 @@ internal sealed class DeployNumbers(DeploySetup setup, DeployPlatform platform)
     {
         var versions = _calls.SelectMany(static calls => calls.Versions).ToDictionary();
         var checks = await platform.AskAllAsync<CheckResult>(new(DeployStep.Check, Versions: versions));
-        RequireAllKeys(checks.Sum(static check => check.Keys));
+        setup.RequireAllKeys(checks.Sum(static check => check.Keys));
         var lost = $"lost {checks.Sum(static check => check.Lost):N0} of all keys";
         return setup.WritesPerSecond == 0
             ? lost
             : $"{lost}, outdated {checks.Sum(static check => check.Outdated):N0} of {versions.Count:N0} overwritten";
     }
 
-    private void RequireAllKeys(int keys)
-    {
-        if (keys != setup.Keys)
-        {
-            throw new InvalidOperationException(
-                $"The instances are the primaries of {keys} keys; expected {setup.Keys}. Their slot maps differ."
-            );
-        }
-    }
-
-    private static string Describe(IReadOnlyCollection<CallsResult> calls)
+    public static string Describe(IReadOnlyCollection<CallsResult> calls)
     {
         float[] gets = [.. calls.SelectMany(static one => one.GetMilliseconds).Order()];
         return $"{calls.Sum(static one => one.Misses):N0} misses, {calls.Sum(static one => one.Failures):N0} failed calls, "

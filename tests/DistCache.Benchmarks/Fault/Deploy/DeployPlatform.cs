@@ -4,8 +4,8 @@ using DistCache.Benchmarks.Peers.Farm;
 
 namespace DistCache.Benchmarks.Fault.Deploy;
 
-/// <summary>A process of <see cref="DeployInstance"/>, and the relay that listens at its advertised address.</summary>
-internal sealed record Pod(ChildProcess Process, DelayRelay Relay, string Address)
+/// <summary>A process of <see cref="DeployInstance"/>, and the relay that listens at its advertised address, if any.</summary>
+internal sealed record Pod(string Name, ChildProcess Process, DelayRelay? Relay, string Address)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(10);
 
@@ -25,25 +25,51 @@ internal sealed class DeployPlatform(DeploySetup setup) : IAsyncDisposable
     private readonly List<Pod> _started = [];
     private readonly List<Pod> _running = [];
 
+    /// <summary>The command of this program that runs an instance.</summary>
+    public string[] Command { get; init; } = ["fault", "deploy-instance"];
+
+    /// <summary>Without relays there is no delay, and no bytes are counted.</summary>
+    public bool UsesRelays { get; init; } = true;
+
+    /// <summary>The warnings and errors of each instance so far, including the instances that have ended.</summary>
+    public IEnumerable<string> Logs => _started.Select(static pod => pod.Process.Errors);
+
     /// <summary>A snapshot of the instances that were not told to stop, oldest first.</summary>
     public Pod[] Running => [.. _running];
 
     /// <summary>All traffic between instances so far, including calls and TLS.</summary>
-    public long RelayedBytes => _started.Sum(static pod => pod.Relay.ReceivedBytes);
+    public long RelayedBytes => _started.Sum(static pod => pod.Relay?.ReceivedBytes ?? 0);
 
     /// <summary>Does not wait for the instance.</summary>
     public Pod Start()
     {
-        var (port, relay) = (FreePorts.Take(), new DelayRelay(setup.Delay) { IsolatesConnections = true });
-        var address = $"127.0.0.1:{relay.Forward(port)}";
+        var (port, relay) = (FreePorts.Take(), UsesRelays ? new DelayRelay(setup.Delay) { IsolatesConnections = true } : null);
+        var address = $"127.0.0.1:{relay?.Forward(port) ?? port}";
         var seeds = string.Join(',', _running.Select(static pod => pod.Address).Append(address));
         string[] own = [$"index={_started.Count}", $"listen=127.0.0.1:{port}", $"advertise={address}", $"seeds={seeds}"];
         Dictionary<string, string?> environment = new() { ["KUBERNETES_SERVICE_HOST"] = "127.0.0.1", ["DOTNET_gcServer"] = "0" };
-        var process = ThisProgram.Start(["fault", "deploy-instance", $"secret={_secret}", .. own, .. setup.Words], environment);
-        Pod started = new(process, relay, address);
+        var process = ThisProgram.Start([.. Command, $"secret={_secret}", .. own, .. setup.Words], environment);
+        Pod started = new(FaultNode.NameOf(_started.Count), process, relay, address);
         _started.Add(started);
         _running.Add(started);
         return started;
+    }
+
+    /// <summary>Starts one instance for each core at a time, so that the starts do not starve the running members. Then settles.</summary>
+    public async Task GrowAsync(int nodes)
+    {
+        foreach (var batch in Enumerable.Range(0, nodes - _running.Count).Chunk(Environment.ProcessorCount))
+        {
+            // Any answer shows that the host has started. To wait for readiness would cost one rebalancing for each batch.
+            await Task.WhenAll(batch.Select(_ => Start().AskAsync<bool>(new(DeployStep.IsReady))));
+        }
+
+        foreach (var pod in _running)
+        {
+            await pod.WaitUntilAsync(new(DeployStep.IsReady));
+        }
+
+        await SettleAsync();
     }
 
     /// <summary>Tells the instance to stop, and kills it after the grace period. Returns the time until it has ended.</summary>
@@ -58,7 +84,7 @@ internal sealed class DeployPlatform(DeploySetup setup) : IAsyncDisposable
         }
 
         await pod.Process.KillAsync();
-        pod.Relay.Dispose();
+        pod.Relay?.Dispose();
         return clock.Elapsed;
     }
 
@@ -76,7 +102,7 @@ internal sealed class DeployPlatform(DeploySetup setup) : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         _started.ForEach(static pod => pod.Process.Kill());
-        _started.ForEach(static pod => pod.Relay.Dispose());
+        _started.ForEach(static pod => pod.Relay?.Dispose());
         await Task.WhenAll(_started.Select(static pod => pod.Process.DisposeAsync().AsTask()));
     }
 }

@@ -42,6 +42,16 @@ internal sealed class DeploySetup(Arguments arguments)
     public long SizeLimitBytes =>
         (long)arguments.Number("megabytes", (int)Math.Max(3_072, (2L * Keys * (ValueBytes + 200)) >> 20), minimum: 1) << 20;
 
+    public void RequireAllKeys(int keys)
+    {
+        if (keys != Keys)
+        {
+            throw new InvalidOperationException(
+                $"The instances are the primaries of {keys} keys; expected {Keys}. Their slot maps differ."
+            );
+        }
+    }
+
     public override string ToString() =>
         $"{Event}, {Nodes} nodes, {Keys:N0} x {ValueBytes:N0} B, {Delay.TotalMilliseconds} ms each way, grace {Grace.TotalSeconds} s";
 }
