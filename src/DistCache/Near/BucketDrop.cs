@@ -16,41 +16,41 @@ namespace DistCache.Near;
 internal sealed class BucketDrop(int bucket, TimeProvider time, Action<BucketDrop> onEnded) : TaskCompletionSource
 {
     private readonly List<DropCall> _calls = [];
+    private ITimer? _patience;
     private int _open;
 
     public int Bucket => bucket;
 
-    public void Add(PeerAddress holder, DropRequest request, long leaseEnd) => _calls.Add(new DropCall(this, holder, request, leaseEnd));
+    public void Add(PeerAddress holder, DropRequest request, GrantedLease lease) => _calls.Add(new DropCall(this, holder, request, lease));
 
     /// <summary>Sends the requests.</summary>
     /// <param name="peerClient">Carries the requests.</param>
     /// <param name="earlier">The previous drop of this bucket, for which the task waits too.</param>
-    /// <param name="timeout">The time-out of a request to a holder whose lease has ended. The task does not wait for that request.</param>
-    public void Send(PeerClient peerClient, Task earlier, TimeSpan timeout)
+    /// <param name="timeouts">The time limits.</param>
+    public void Send(PeerClient peerClient, Task earlier, Timeouts timeouts)
     {
         Metrics.NearDropped(_calls.Count);
         _open = _calls.Count + 1;
+
+        // An answer still counts after this time, so it is not the time-out of the requests.
+        _patience = time.CreateGuardedTimer(
+            static drop => ((BucketDrop)drop!)._calls.ForEach(static call => call.EndLease()),
+            this,
+            timeouts.HolderReply,
+            Timeout.InfiniteTimeSpan
+        );
+        var now = time.GetTimestamp();
         foreach (var call in _calls)
         {
-            var left = time.GetElapsedTime(time.GetTimestamp(), call.LeaseEnd);
-            if (left > TimeSpan.Zero)
+            if (call.Lease.IsOver(now))
             {
-                peerClient.Send(call.Holder, call, left, CancellationToken.None);
+                call.Finish();
             }
-            else
-            {
-                peerClient.SendAsync(call.Holder, call.Request, timeout, CancellationToken.None).AsTask().Forget();
-                CountDown();
-            }
+
+            peerClient.Send(call.Holder, call, timeouts.LeaseAtPrimary, CancellationToken.None);
         }
 
         _ = CountDownAfterAsync(time.Rejoin(earlier));
-    }
-
-    private void WaitForEndOfLease(long leaseEnd)
-    {
-        Metrics.NearWaited();
-        _ = CountDownAfterAsync(time.DelayUntilAsync(leaseEnd));
     }
 
     [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
@@ -66,28 +66,58 @@ internal sealed class BucketDrop(int bucket, TimeProvider time, Action<BucketDro
         Invariants.Assert(open >= 0, "Each holder counts only once for a drop.");
         if (open == 0)
         {
+            _patience!.Dispose();
             onEnded(this);
             SetResult();
         }
     }
 
-    private sealed class DropCall(BucketDrop drop, PeerAddress holder, DropRequest request, long leaseEnd) : PeerCall
+    private sealed class DropCall(BucketDrop drop, PeerAddress holder, DropRequest request, GrantedLease lease) : PeerCall
     {
+        private bool _isFinished;
+
         public override DropRequest Request => request;
 
         public PeerAddress Holder => holder;
 
-        public long LeaseEnd => leaseEnd;
+        public GrantedLease Lease => lease;
+
+        /// <summary>The write no longer waits for this holder.</summary>
+        public void Finish()
+        {
+            if (!Interlocked.Exchange(ref _isFinished, true))
+            {
+                drop.CountDown();
+            }
+        }
+
+        public void EndLease()
+        {
+            if (!Volatile.Read(ref _isFinished))
+            {
+                FinishAfterAsync(lease.EndAsync()).Forget();
+            }
+        }
 
         protected override void OnEnded(PeerReply? reply, Exception? error)
         {
             if (reply is Ack)
             {
-                drop.CountDown();
+                Finish();
             }
             else
             {
-                drop.WaitForEndOfLease(leaseEnd);
+                EndLease();
+            }
+        }
+
+        private async Task FinishAfterAsync(Task leaseEnd)
+        {
+            await leaseEnd.ConfigureAwait(false);
+            if (!Interlocked.Exchange(ref _isFinished, true))
+            {
+                Metrics.NearWaited();
+                drop.CountDown();
             }
         }
     }

@@ -63,10 +63,10 @@ internal sealed class NearBuckets(int tables)
         AddOverall(-CostOfDrop);
     }
 
-    /// <summary>Whether a read that goes to the primary should leave a near copy.</summary>
+    /// <summary>Whether a read that goes to the primary should leave a near copy. The first read of a bucket does not.</summary>
     public bool TryAdmit(int index)
     {
-        if (_balances[index] >= (_overall < 0 ? ThriftyThreshold : AdmissionThreshold))
+        if (_balances[index] != 0 && _balances[index] >= (_overall < 0 ? ThriftyThreshold : AdmissionThreshold))
         {
             return true;
         }

@@ -39,6 +39,12 @@ internal sealed class NearCopies(
     private volatile bool _isClosed;
     private uint _clears;
 
+    /// <summary>Null if this node keeps no near copies, and after it has stopped.</summary>
+    public RecentRenewals? Renewals
+    {
+        get => _isClosed ? null : field;
+    } = store is null ? null : new(time);
+
     /// <summary>This node stops, and learns of no more writes.</summary>
     public bool IsClosed => _isClosed;
 
@@ -82,13 +88,11 @@ internal sealed class NearCopies(
         var primary = routing.SlotMap.Owners(slot)[0];
         var keepsAnswer = store is not null && read.WithValue;
         var isLeaseUseful = keepsAnswer || (routing.RoleOf(slot) == SlotRole.Replica && leases.WantsReplicaReads(routing));
-        if (!isLeaseUseful || leases.Want(routing, primary, now) is not { } term || !keepsAnswer)
-        {
-            return default;
-        }
+        var term = isLeaseUseful ? leases.Want(routing, primary, now) : null;
 
+        // A read without a lease counts for the admission too.
         var bucket = buckets.IndexOf(primary, KeyBucket.Of(read.Key.Span));
-        return buckets.TryAdmit(bucket)
+        return keepsAnswer && buckets.TryAdmit(bucket) && term is not null
             ? new NearTicket(term.Holder, term.Generation, bucket, buckets.StampOf(bucket), time.GetUtcNow().ToUnixTimeMilliseconds())
             : default;
     }

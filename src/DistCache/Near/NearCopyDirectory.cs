@@ -12,13 +12,19 @@ namespace DistCache.Near;
 /// <item>A member with a lease (see <see cref="LeaseRequest"/>) sends its holder number with each read. This node marks the key's bucket
 /// for that member before it answers.</item>
 /// <item>A write to a marked bucket tells the marked members to drop their near copies. The write is acknowledged when each of these
-/// members has answered or its lease has ended.</item>
+/// members has answered or its <see cref="GrantedLease"/> has ended.</item>
 /// <item>The drops for each member are numbered, and each lease carries the last number. A member that has missed a drop cannot use the
 /// lease.</item>
 /// <item>A node that begins to lead slots first recalls the near copies from the previous primary: see <see cref="NearCopyRecall"/>.</item>
 /// </list>
 /// </summary>
-internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement agreement, NearCopies nearCopies, NearCopyRecall recall)
+internal sealed class NearCopyDirectory(
+    NodeContext context,
+    SlotMapAgreement agreement,
+    NearCopies nearCopies,
+    NearCopyRecall recall,
+    Interruptions interruptions
+)
 {
     /// <summary>
     /// A bucket's mark has one bit for each of the first lease holders. Further holders share these bits, and so also get each other's
@@ -47,17 +53,36 @@ internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement ag
     private int _usedNumbers;
     private ulong _lastSession;
 
-    /// <summary>The timestamp until which writes wait for this member; null if it has had no lease. For tests.</summary>
-    public long? LeaseEndOf(NodeName member)
+    /// <summary>The latest lease of a member; null if it has had none. For tests.</summary>
+    public GrantedLease? LeaseOf(NodeName member)
     {
         lock (_lock)
         {
-            return _holders.Take(_usedNumbers).Max(holder => holder?.Identity.Name == member ? holder.LeaseEnd : (long?)null);
+            return _holders.Where(holder => holder?.Identity.Name == member).MaxBy(static holder => holder!.Lease.End)?.Lease;
         }
     }
 
-    /// <summary>Grants a member a lease, or refuses it.</summary>
-    public LeaseReply Grant(NodeIdentity to, LeaseRequest request)
+    /// <summary>Ends the registrations of members that are gone, so that no write has to.</summary>
+    public void FollowMembers()
+    {
+        var view = _routingManager.Current.View;
+        GrantedLease[] orphans;
+        lock (_lock)
+        {
+            orphans =
+            [
+                .. _holders
+                    .OfType<Holder>()
+                    .Where(holder => !DepartedMembers.IsPresent(holder.Identity, view))
+                    .Select(static holder => holder.Lease),
+            ];
+        }
+
+        Array.ForEach(orphans, static lease => lease.EndAsync().Forget());
+    }
+
+    /// <summary>Grants a member a lease; null for a refusal.</summary>
+    public (LeaseReply Reply, GrantedLease Lease)? Grant(NodeIdentity to, LeaseRequest request)
     {
         var routing = _routingManager.Current;
         if (
@@ -70,7 +95,7 @@ internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement ag
             || !agreement.AllowsLeases(routing)
         )
         {
-            return LeaseReply.None;
+            return null;
         }
 
         _marks ??= new long[KeyBucket.Count];
@@ -78,36 +103,43 @@ internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement ag
         lock (_lock)
         {
             var number = Array.FindIndex(_holders, holder => holder?.Identity == to);
-            number = number >= 0 ? number : Array.FindIndex(_holders, holder => holder is null || IsReplaceable(holder, routing, now));
+            number = number >= 0 ? number : Array.FindIndex(_holders, holder => holder is null || !GetsDrops(holder, now));
             if (number < 0)
             {
-                return LeaseReply.None;
+                return null;
             }
 
+            var registers =
+                _timeouts.AllowsRegistrations
+                && request.OwnLeaseMilliseconds > 0
+                && request.OwnLeaseMilliseconds <= _timeouts.OwnerLease.TotalMilliseconds;
+            var granted = CreateLease(member, routing, registers, _holders[number]?.Lease);
             if (_holders[number] is not { } known || known.Identity != to || known.Epoch != routing.Epoch)
             {
                 Invariants.Assert(
-                    _holders[number] is not { } previous || previous.Identity == to || previous.LeaseEnd < now,
+                    _holders[number] is not { } previous || previous.Identity == to || previous.Lease.IsOver(now),
                     "A holder keeps its number while its lease runs."
                 );
 
                 // The marks of the previous holder with this number stay. Each costs at most one unnecessary drop.
-                _holders[number] = known = new Holder(to, member.Address, routing.Epoch, ++_lastSession);
+                _holders[number] = known = new Holder(to, member.Address, routing.Epoch, ++_lastSession) { Lease = granted };
             }
 
             _usedNumbers = Math.Max(_usedNumbers, number + 1);
-            known.LeaseEnd = _time.After(_timeouts.LeaseAtPrimary);
-            known.GrantedAt = _clock.Current;
-            var lease = new LeaseReply((uint)number + 1, known.Session, known.Drops, (int)_timeouts.Lease.TotalMilliseconds);
+            (known.Lease, known.GrantedAt) = (granted, _clock.Current);
+            var reply = new LeaseReply((uint)number + 1, known.Session, known.Drops, (int)_timeouts.Lease.TotalMilliseconds)
+            {
+                RegisteredMilliseconds = registers ? (int)Timeouts.Registration.TotalMilliseconds : 0,
+            };
             if (Invariants.AreChecked)
             {
                 Invariants.Assert(
-                    known.LeaseEnd > _time.After(now, TimeSpan.FromMilliseconds(lease.Milliseconds)),
+                    granted.End > _time.After(now, TimeSpan.FromMilliseconds(reply.Milliseconds)),
                     "A lease ends later at the primary than at its holder."
                 );
             }
 
-            return lease;
+            return (reply, granted);
         }
     }
 
@@ -170,6 +202,19 @@ internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement ag
         return recalled.IsCompleted ? dropped : Task.WhenAll(dropped, recalled);
     }
 
+    private GrantedLease CreateLease(Member holder, RoutingSnapshot routing, bool registers, GrantedLease? previous)
+    {
+        // If the reply is lost, the holder goes on under its previous registration.
+        var now = _time.GetTimestamp();
+        var inherited = previous?.IsOver(now) == false ? previous.RegisteredUntil : now;
+        var end = _time.After(now, _timeouts.LeaseAtPrimary);
+        return new GrantedLease(holder, Arbiters.Of(holder.Record.Identity, routing), interruptions, _time)
+        {
+            End = end,
+            RegisteredUntil = Math.Max(end, registers ? _time.After(now, Timeouts.RegistrationAtPrimary) : inherited),
+        };
+    }
+
     private Task DropAsync(ReadOnlySpan<byte> key, (NodeIdentity, EntryVersion)? writer)
     {
         if (_marks is not { } marks)
@@ -216,12 +261,12 @@ internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement ag
                 holder.Drops++;
                 if (GetsDrops(holder, now))
                 {
-                    drop.Add(holder.Address, new DropRequest(holder.Session, holder.Drops, (uint)bucket), holder.LeaseEnd);
+                    drop.Add(holder.Address, new DropRequest(holder.Session, holder.Drops, (uint)bucket), holder.Lease);
                 }
             }
         }
 
-        drop.Send(_peerClient, earlier, _timeouts.Lease);
+        drop.Send(_peerClient, earlier, _timeouts);
         return drop.Task;
     }
 
@@ -244,10 +289,12 @@ internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement ag
     }
 
     /// <summary>A member that loses its holder number loses its near copies too, so it keeps the number while it gets drops.</summary>
-    private bool IsReplaceable(Holder holder, RoutingSnapshot routing, long now) =>
-        holder.LeaseEnd < now && (!GetsDrops(holder, now) || !DepartedMembers.IsPresent(holder.Identity, routing.View));
-
-    private bool GetsDrops(Holder holder, long now) => _time.GetElapsedTime(holder.LeaseEnd, now) < _timeouts.DropsAfterLease;
+    private bool GetsDrops(Holder holder, long now) =>
+        !holder.Lease.IsOver(now)
+        || (
+            _time.GetElapsedTime(holder.Lease.RegisteredUntil, now) < _timeouts.DropsAfterLease
+            && DepartedMembers.IsPresent(holder.Identity, _routingManager.Current.View)
+        );
 
     private static long BitOf(int number) => 1L << (number % MarkBits);
 
@@ -270,8 +317,7 @@ internal sealed class NearCopyDirectory(NodeContext context, SlotMapAgreement ag
     {
         public ulong Drops { get; set; }
 
-        /// <summary>When the lease ends, by this node's clock.</summary>
-        public long LeaseEnd { get; set; }
+        public required GrantedLease Lease { get; set; }
 
         /// <summary>The hybrid clock at the latest grant. No version that the holder made before its request is higher.</summary>
         public ulong GrantedAt { get; set; }

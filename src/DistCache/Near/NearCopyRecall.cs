@@ -9,10 +9,16 @@ namespace DistCache.Near;
 /// <summary>
 /// A node that begins to lead slots does not know which members have near copies from the previous primary. So it sends all members an
 /// announcement that makes them drop these near copies. It acknowledges no write until all members have answered or every earlier lease has
-/// ended.
+/// ended. A member that misses the announcement loses its registrations all the same, because its arbiters get it too.
 /// <para>This announcement and its reply each carry the hash of a slot map, for <see cref="SlotMapAgreement"/>.</para>
 /// </summary>
-internal sealed class NearCopyRecall(NodeContext context, SlotMapAgreement agreement, HeldLeases leases)
+internal sealed class NearCopyRecall(
+    NodeContext context,
+    SlotMapAgreement agreement,
+    HeldLeases leases,
+    LeaseStamps stamps,
+    Interruptions interruptions
+)
 {
     private static readonly PeerFault UnknownClient = new(FaultKind.Failed, "This node does not know the client as a live member.");
 
@@ -96,6 +102,7 @@ internal sealed class NearCopyRecall(NodeContext context, SlotMapAgreement agree
             Senders.Record(from, request.Skipped);
             from = request.Skipped;
             agreement.Record(from, request.Number, request.SlotMapHash);
+            stamps.InterruptAll();
         }
 
         var announcement = CurrentAnnouncement();
@@ -163,12 +170,27 @@ internal sealed class NearCopyRecall(NodeContext context, SlotMapAgreement agree
 
     private async Task EndAsync(TaskCompletionSource done, Member[] others, RecallRequest request, Func<bool> isNeeded)
     {
-        await Task.WhenAny(
-                Task.WhenAll(others.Select(member => TellAsync(member, request, isNeeded))),
-                Task.Delay(_timeouts.LeaseAtPrimary, _time)
-            )
-            .ConfigureAwait(false);
+        var answers = Array.ConvertAll(others, member => TellAsync(member, request, isNeeded));
+        var leasesEnded = Task.Delay(_timeouts.LeaseAtPrimary, _time);
+        if (request.Number == 0 && _timeouts.AllowsRegistrations)
+        {
+            leasesEnded = Task.WhenAll(leasesEnded, InterruptSilentAsync(others, answers));
+        }
+
+        await Task.WhenAny(Task.WhenAll(answers), leasesEnded).ConfigureAwait(false);
         done.SetResult();
+    }
+
+    /// <summary>A registration does not run out when its primary falls silent, and this node does not know who has one.</summary>
+    private async Task InterruptSilentAsync(Member[] members, Task[] answers)
+    {
+        await Task.Delay(_timeouts.HolderReply, _time).ConfigureAwait(false);
+        var routing = _routingManager.Current;
+        var silent = members.Where(
+            (member, index) => !answers[index].IsCompleted && _peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Registrations) != false
+        );
+        await Task.WhenAll(silent.Select(member => interruptions.InterruptAsync(member, Arbiters.Of(member.Record.Identity, routing))))
+            .ConfigureAwait(false);
     }
 
     /// <summary>Repeats the message until the member has answered.</summary>

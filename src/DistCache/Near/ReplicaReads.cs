@@ -36,6 +36,7 @@ internal sealed class ReplicaReads(
         var primary = routing.SlotMap.Owners(slot)[0];
         if (
             routing.RoleOf(slot) != SlotRole.Replica
+            || routing.HasTemporaryReplicas
             || nearCopies.IsClosed
             || leases.Use(routing, primary, time.GetTimestamp()) is not { CoversReplicas: true } term
         )

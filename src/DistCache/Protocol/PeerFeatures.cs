@@ -74,4 +74,7 @@ internal enum PeerFeatures : ulong
     /// <see cref="MovesRequest"/>.
     /// </summary>
     SelectiveTransfers = 2_097_152,
+
+    /// <summary>The node registers holders of near copies, stamps their leases, and answers an <see cref="InterruptRequest"/>.</summary>
+    Registrations = 4_194_304,
 }

@@ -16,6 +16,12 @@ namespace DistCache.Routing;
 /// </param>
 internal readonly record struct Timeouts(TimeSpan Operation)
 {
+    /// <summary>How long a registration lasts for its holder.</summary>
+    public static readonly TimeSpan Registration = TimeSpan.FromMinutes(2);
+
+    /// <summary>How long the primary treats a registration as valid: 10 % longer than the holder does, because clocks drift.</summary>
+    public static readonly TimeSpan RegistrationAtPrimary = 1.1 * Registration;
+
     /// <summary>The minimum total time for writing a large value. It equals the default time-out of the usual Redis client.</summary>
     private static readonly TimeSpan ShortestLargeWrite = TimeSpan.FromSeconds(5);
 
@@ -103,6 +109,15 @@ internal readonly record struct Timeouts(TimeSpan Operation)
 
     /// <summary>How long an arbiter treats an owner lease as valid: 10 % longer than the owner does, because clocks drift.</summary>
     public TimeSpan OwnerLeaseAtArbiter => 1.1 * OwnerLease;
+
+    /// <summary>
+    /// How long a write waits for a registered holder before it interrupts the holder's lease. Together with
+    /// <see cref="OwnerLeaseAtArbiter"/> this is less than <see cref="LeaseAtPrimary"/>.
+    /// </summary>
+    public TimeSpan HolderReply => Lease / 4;
+
+    /// <summary>With a shorter time limit, a write could not wait for the end of a holder's own lease.</summary>
+    public bool AllowsRegistrations => Operation >= ShortestSuspension;
 
     /// <summary>An owner that answers no ping within this time is stalled.</summary>
     public TimeSpan Stall => Suspension / 10;

@@ -1,4 +1,5 @@
 using DistCache.Locks;
+using DistCache.Near;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Routing;
@@ -46,6 +47,7 @@ internal sealed class LeaseCheck(Simulation simulation)
                 break;
             case OwnerLeaseRequest:
                 CheckOwnerLease(holder);
+                CheckSpells(holder);
                 break;
             case ClearedRequest { Lease: not null }:
                 CheckClearLease(holder);
@@ -100,11 +102,28 @@ internal sealed class LeaseCheck(Simulation simulation)
             }
 
             var (relied, primary) = (holder.Time.TrueTimeUntil(term.End), RoutingOf(holder).View.Find(lease.Owner.Name)!.Address);
-            Compare(Goal.NearLease, holder, relied, KeptAt(primary, data => data.NearDirectory.LeaseEndOf(name)));
+            Compare(Goal.NearLease, holder, relied, KeptAt(primary, data => data.NearDirectory.LeaseOf(name)?.End));
+            if (term.Registration is { } registration)
+            {
+                var kept = KeptAt(primary, data => data.NearDirectory.LeaseOf(name)?.RegisteredUntil);
+                Compare(Goal.Registration, holder, holder.Time.TrueTimeUntil(registration.End), kept);
+            }
+
             if (term.CoversReplicas)
             {
                 Compare(Goal.ReplicaLease, holder, relied, KeptAt(primary, data => data.ReplicaLeases.LeaseEndOf(name)));
             }
+        }
+    }
+
+    /// <summary>A spell needs the grants of all arbiters.</summary>
+    private void CheckSpells(CacheProcess holder)
+    {
+        if (holder.Engine.Data.HeldLeases.Current.Max(static lease => lease.Latest?.Registration?.Spell.End) is { } end)
+        {
+            var arbiters = Arbiters.Of(holder.Identity, RoutingOf(holder));
+            var kept = arbiters.Min(arbiter => KeptAt(arbiter.Address, data => data.LeaseStamps.EndOf(NameOf(holder))));
+            Compare(Goal.Registration, holder, holder.Time.TrueTimeUntil(end), kept);
         }
     }
 
@@ -119,13 +138,16 @@ internal sealed class LeaseCheck(Simulation simulation)
     private void CheckOwnerLease(CacheProcess owner)
     {
         var routing = RoutingOf(owner);
-        if (owner.Engine.Data.OwnerLease.EndIn(routing.Epoch) is not { } end)
+        if (owner.Engine.Data.NodeLease.EndIn(routing.Epoch) is not { } end)
         {
             return;
         }
 
-        var arbiters = LeaseArbiter.Of(routing.SelfIndex, routing);
-        if (arbiters.All(arbiter => simulation.Network.FeaturesOf(arbiter.Address)?.HasFlag(PeerFeatures.OwnerLeases) == true))
+        var arbiters = Arbiters.Of(owner.Identity, routing);
+        if (
+            arbiters.Length > 0
+            && arbiters.All(arbiter => simulation.Network.FeaturesOf(arbiter.Address)?.HasFlag(PeerFeatures.OwnerLeases) == true)
+        )
         {
             var kept = arbiters.Max(arbiter => KeptAt(arbiter.Address, data => data.Arbiter.EndsOf(NameOf(owner))?.Lease));
             Compare(Goal.OwnerLease, owner, owner.Time.TrueTimeUntil(end), kept);
@@ -139,7 +161,7 @@ internal sealed class LeaseCheck(Simulation simulation)
         var index = routing.SlotMap.IndexOf(owner);
         if (index >= 0 && writer.Engine.Data.StalledOwners.WatchOf(index, routing) is { } watch)
         {
-            var arbiters = LeaseArbiter.Of(index, routing);
+            var arbiters = Arbiters.Of(index, routing);
             var kept = arbiters.Min(arbiter => KeptAt(arbiter.Address, data => data.Arbiter.EndsOf(owner)?.Suspension));
             Compare(Goal.Suspension, writer, writer.Time.TrueTimeUntil(watch.PassedOverUntil), kept);
         }

@@ -1,5 +1,6 @@
 using System.Text;
 using DistCache.Entries;
+using DistCache.Near;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Routing;
@@ -215,9 +216,9 @@ internal sealed class JudgedRead
     /// <summary>The lease has ended, and both arbiters are away. The owner cannot know whether a write has passed it over.</summary>
     private bool HasLostLease(SimulatedNode owner) =>
         RoutingOf(owner) is { SelfIndex: >= 0 } routing
-        && LeaseArbiter.ExistsIn(routing)
-        && CacheOf(owner).Engine.Data.OwnerLease.EndIn(routing.Epoch) <= CacheOf(owner).Time.GetTimestamp()
-        && LeaseArbiter
+        && Arbiters.CanSuspendIn(routing)
+        && CacheOf(owner).Engine.Data.NodeLease.EndIn(routing.Epoch) <= CacheOf(owner).Time.GetTimestamp()
+        && Arbiters
             .Of(routing.SelfIndex, routing)
             .All(arbiter =>
                 _cluster.Servers.Any(node => node.Address == arbiter.Address && Timeline.Has(Hindrance.Away, [owner], node, Start))

@@ -231,6 +231,7 @@ public sealed class StallScenarios : IDisposable
     public void IdleCluster_AsksNoArbiter()
     {
         Start();
+        _cluster.Simulation.Run(Near.NodeLease.KeptFor + Second);
         var requests = 0;
         Network.Sent = (_, message) => requests += message is StampedRequest { Request: OwnerLeaseRequest or SuspendRequest } ? 1 : 0;
 

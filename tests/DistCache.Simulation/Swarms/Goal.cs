@@ -33,6 +33,8 @@ internal enum Goal
     FileLoad = 1 << 23,
     DatabaseWrite = 1 << 24,
     ClearLease = 1 << 25,
+    Registration = 1 << 26,
+    Interruption = 1 << 27,
 }
 
 /// <summary>Recognizes the goals that show on the network.</summary>
@@ -55,6 +57,7 @@ internal static class Goals
             (_, VoteReply { Vote: Vote.Accepted }) => Goal.Vote,
             (KeysChangedRequest, _) => Goal.KeyNotification,
             (EnvelopesRequest, _) => Goal.Envelope,
+            (InterruptRequest, _) => Goal.Interruption,
             _ => Goal.None,
         };
 }

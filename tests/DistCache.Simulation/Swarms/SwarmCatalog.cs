@@ -2,6 +2,7 @@ using DistCache.Simulation.Application;
 using DistCache.Simulation.Changes;
 using DistCache.Simulation.Commits;
 using DistCache.Simulation.Deployments;
+using DistCache.Simulation.Leases;
 using DistCache.Simulation.Locks;
 using DistCache.Simulation.Membership;
 using DistCache.Simulation.Moves;
@@ -39,6 +40,7 @@ internal static class SwarmCatalog
             Goal.NearLease | Goal.ClearLease | Goal.NearCopyRead,
             Conditions.DriftForReads
         ),
+        new("quiet", QuietSwarm.Run, 6, 24, Goal.Registration | Goal.Interruption, Conditions.DriftForReads),
         new("churn", ChurnSwarm.Run, 6, 40, Goal.Import | Goal.ReplicaRead | Goal.AgedCluster, Conditions.DriftForReads),
         new("blue-green", BlueGreenSwarm.Run, 4, 16, Goal.Import, Conditions.DriftForReads),
         new("rolling-update", RollingUpdateSwarm.Run, 3, 16, Goal.Import, Conditions.DriftForReads),

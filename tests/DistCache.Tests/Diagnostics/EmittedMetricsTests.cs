@@ -150,7 +150,10 @@ internal sealed class EmittedMetricsTests
         var key = InMemoryCluster.KeyLedBy(a, a);
         await a.HandleAsync(b.Identity, new RecallRequest(Number: 1, a.Engine.Context.Routing.Current.SlotMap.Hash, b.Identity));
         var nearDirectory = a.Engine.Data.NearDirectory;
-        nearDirectory.Mark(key, nearDirectory.Grant(b.Identity, new LeaseRequest(a.Engine.Context.Routing.Current.SlotMap.Hash)).Holder);
+        nearDirectory.Mark(
+            key,
+            nearDirectory.Grant(b.Identity, new LeaseRequest(a.Engine.Context.Routing.Current.SlotMap.Hash))!.Value.Reply.Holder
+        );
         cluster.Silent.Add(b);
         var dropped = nearDirectory.DropAsync(key, Slot.Of(key), isLeading: false);
         cluster.Time.Advance(cluster.Options.Timeout / 5);

@@ -25,7 +25,7 @@ internal sealed class EntryReader(
     NearCopies nearCopies,
     ReplicaReads replicaReads,
     AccessSync accesses,
-    OwnerLease lease
+    NodeLease lease
 )
 {
     /// <summary>A value up to this length needs one lookup. A longer one needs a second lookup, after its length is known.</summary>
@@ -131,7 +131,7 @@ internal sealed class EntryReader(
         return outcome is not (LookupOutcome.TooSmall or LookupOutcome.OnDisk);
     }
 
-    /// <summary>The refresh of <c>IDistributedCache</c>. A replica or a near copy answers it, unless the entry expires soon.</summary>
+    /// <summary>The refresh of <c>IDistributedCache</c>. It needs no owner after a get, or with a copy that does not expire soon.</summary>
     public bool TryRefreshHere(ReadOnlySpan<byte> key, out Slot slot)
     {
         if (reads.CanReadLocally(key, out slot))
@@ -147,13 +147,20 @@ internal sealed class EntryReader(
             return true;
         }
 
-        if (nearCopies.Read(key, slot, isUse: true, [], out var info, out _, out var ticket, _isForPrimary) == LookupOutcome.Miss)
+        if (nearCopies.Read(key, slot, isUse: true, [], out var info, out _, out var ticket, _isForPrimary) != LookupOutcome.Miss)
+        {
+            nearCopies.CountHit(ticket);
+        }
+        else if (nearCopies.Renewals?.Find(key) is { } renewed && !_isForPrimary(renewed, _time.GetUtcNow().ToUnixTimeMilliseconds()))
+        {
+            info = renewed;
+        }
+        else
         {
             return false;
         }
 
         accesses.UsedNearCopy(key, info);
-        nearCopies.CountHit(ticket);
         Tracing.AnsweredFrom(AnswerTier.Near);
         return true;
     }

@@ -36,7 +36,7 @@ internal sealed class AtomicPath
             new(batch, context, NewPresent(batch[0].Request.Key), entryWriter, writes.Running);
 
         PresentEntry NewPresent(ReadOnlyMemory<byte> key, bool isUse = true) =>
-            new(key, context, leases.Own, copies.Outdated, writes.Handler.Overtaken) { IsUse = isUse };
+            new(key, context, near.OwnLease, copies.Outdated, writes.Handler.Overtaken) { IsUse = isUse };
     }
 
     public ChangeLeader Leader { get; }

@@ -40,7 +40,11 @@ internal sealed class DataPath
 
     public ReplicaLeases ReplicaLeases => _leases.Replicas;
 
-    public OwnerLease OwnerLease => _leases.Own;
+    public NodeLease NodeLease => _near.OwnLease;
+
+    public LeaseStamps LeaseStamps => _near.Stamps;
+
+    public Interruptions Interruptions => _near.Interruptions;
 
     public LeaseArbiter Arbiter => _leases.Arbiter;
 
@@ -92,6 +96,7 @@ internal sealed class DataPath
     {
         Accesses.Follow(_context.Routing.Current.View);
         NearRecall.FollowMembers();
+        NearDirectory.FollowMembers();
     }
 
     /// <summary>Callers get no more answers from other nodes, and their writes are refused. Running operations continue.</summary>

@@ -42,7 +42,8 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
 
     private void AddLeases(RequestRouter router)
     {
-        router.Add<OwnerLeaseRequest>((from, _) => data.Arbiter.Grant(from.Name));
+        router.Add<OwnerLeaseRequest>((from, lease) => data.LeaseStamps.Stamp(Sender(from), lease, data.Arbiter.Grant(from.Name)));
+        router.AddAwaited<InterruptRequest>((_, interrupt) => data.Interruptions.HandleAsync(interrupt));
         router.AddAwaited<SuspendRequest>((_, suspend) => data.Arbiter.HandleAsync(suspend));
         router.AddAwaited<LeaseRequest>((from, lease) => GrantAsync(Sender(from), lease));
         router.Add<DropRequest>((from, drop) => data.NearCopies.Handle(Sender(from), drop));
@@ -53,8 +54,9 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
 
     /// <summary>A primary that may lack writes cannot vouch for near copies and replicas.</summary>
     private async ValueTask<PeerReply> GrantAsync(NodeIdentity to, LeaseRequest lease) =>
-        await data.OwnerLease.ConfirmAsync(context.Routing.Current).ConfigureAwait(false)
-            ? data.ReplicaLeases.Extend(to, lease, data.NearDirectory.Grant(to, lease))
+        await data.NodeLease.ConfirmAsync(context.Routing.Current).ConfigureAwait(false)
+        && data.NearDirectory.Grant(to, lease) is var (reply, granted)
+            ? data.ReplicaLeases.Extend(to, lease, reply, granted)
             : LeaseReply.None;
 
     private async ValueTask<PeerReply> ReadAsync(NodeIdentity from, ReadRequest read)

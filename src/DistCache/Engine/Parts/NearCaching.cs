@@ -9,14 +9,24 @@ internal sealed class NearCaching
     public NearCaching(NodeContext context, NearOptions options, EngineMemory memory)
     {
         Agreement = new SlotMapAgreement(context.PeerClient);
-        Leases = new HeldLeases(context, Agreement, options.Expiration);
+        OwnLease = new NodeLease(context);
+        Stamps = new LeaseStamps(context, Agreement);
+        Interruptions = new Interruptions(context, Stamps, OwnLease);
+        Leases = new HeldLeases(context, Agreement, OwnLease, options.Expiration);
+        OwnLease.SpellExtended += Leases.FollowSpell;
         Copies = new NearCopies(context.Routing, Leases, new NearBuckets(memory.Budget.NearTables), memory.NearStore, context.Time);
         ReplicaReads = new ReplicaReads(context.Routing, Leases, Copies, context.Store, context.Time);
-        Recall = new NearCopyRecall(context, Agreement, Leases);
-        Directory = new NearCopyDirectory(context, Agreement, Copies, Recall);
+        Recall = new NearCopyRecall(context, Agreement, Leases, Stamps, Interruptions);
+        Directory = new NearCopyDirectory(context, Agreement, Copies, Recall, Interruptions);
     }
 
     public SlotMapAgreement Agreement { get; }
+
+    public NodeLease OwnLease { get; }
+
+    public LeaseStamps Stamps { get; }
+
+    public Interruptions Interruptions { get; }
 
     public HeldLeases Leases { get; }
 

@@ -4,7 +4,7 @@ using DistCache.Routing;
 
 namespace DistCache.Engine;
 
-/// <summary>Decides which owners may answer alone: holds and grants their leases, and suspends owners that stall.</summary>
+/// <summary>Decides which owners may answer alone: grants their leases, and suspends owners that stall.</summary>
 internal sealed class OwnerLeasing
 {
     public OwnerLeasing(NodeContext context, CopyTracking copies, SlotMapAgreement agreement)
@@ -12,15 +12,12 @@ internal sealed class OwnerLeasing
         var (time, timeouts) = (context.Time, context.Replication.Timeouts);
         var comparison = new ReplicaComparison(copies.SlotSync, copies.Hints, copies.Outdated, copies.Stable, time, timeouts);
         Replicas = new ReplicaLeases(context, comparison);
-        Own = new OwnerLease(context.PeerClient, time, timeouts);
         Arbiter = new LeaseArbiter(context);
         HedgeDelay = new HedgeDelay(timeouts.Lease);
         Stalled = new StalledOwners(context, agreement, Arbiter, copies.Hints, HedgeDelay);
     }
 
     public ReplicaLeases Replicas { get; }
-
-    public OwnerLease Own { get; }
 
     public LeaseArbiter Arbiter { get; }
 

@@ -11,18 +11,18 @@ internal sealed class ReadPath
         Judge = new ReadJudge(context.Routing, context.Replication);
         var repair = new ReadRepair(context, replicaWrites, copies.Stable);
         Accesses = new AccessSync(context);
-        Responder = new ReadResponder(context, Accesses, leases.Own, copies.Outdated, near.Directory);
+        Responder = new ReadResponder(context, Accesses, near.OwnLease, copies.Outdated, near.Directory);
         Coordinator = new ReadCoordinator(
             context,
             repair,
             Responder,
-            leases.Own,
+            near.OwnLease,
             leases.Stalled,
             leases.HedgeDelay,
             near.Copies,
             near.ReplicaReads
         );
-        Reader = new EntryReader(context, Coordinator, Responder, near.Copies, near.ReplicaReads, Accesses, leases.Own);
+        Reader = new EntryReader(context, Coordinator, Responder, near.Copies, near.ReplicaReads, Accesses, near.OwnLease);
     }
 
     public ReadJudge Judge { get; }

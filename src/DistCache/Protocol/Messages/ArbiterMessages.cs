@@ -5,6 +5,9 @@ internal sealed record OwnerLeaseRequest : PeerRequest
 {
     public static readonly OwnerLeaseRequest Instance = new();
 
+    /// <summary>The hash of the sender's slot map, if the sender wants an <see cref="ArbiterReply.Stamp"/>.</summary>
+    public ulong? SlotMapHash { get; init; }
+
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
@@ -21,4 +24,23 @@ internal sealed record SuspendRequest(NodeIdentity Owner, bool IsRenewal) : Peer
 internal sealed record ArbiterReply(int Milliseconds) : PeerReply
 {
     public static readonly ArbiterReply Refused = new(0);
+
+    /// <summary>Not 0 if the lease also covers registrations. A stamp that differs from the previous stamp ends all registrations.</summary>
+    public ulong Stamp { get; init; }
 }
+
+/// <summary>Ends the registrations of a holder that a write cannot wait for.</summary>
+/// <param name="Holder">The holder.</param>
+/// <param name="Addressee">The holder, or one of its arbiters.</param>
+internal sealed record InterruptRequest(NodeName Holder, NodeName Addressee) : PeerRequest
+{
+    /// <summary>The sender does not reach the addressee, so the receiver asks in the sender's place.</summary>
+    public bool MayRelay { get; init; }
+
+    /// <summary>The data channel may be silent only because the sender's own writes fill it.</summary>
+    public override PeerChannel Channel => PeerChannel.Control;
+}
+
+/// <summary>Confirms an interruption.</summary>
+/// <param name="Milliseconds">How long the holder may still use its registrations; <see cref="int.MaxValue"/> for a whole lease.</param>
+internal sealed record InterruptReply(int Milliseconds) : PeerReply;

@@ -9,6 +9,9 @@ internal sealed record LeaseRequest(ulong SlotMapHash) : PeerRequest
     /// <summary>The sender also wants to answer from its replicas of the primary's slots.</summary>
     public bool WantsReplicas { get; init; }
 
+    /// <summary>The length of the sender's lease from its arbiters, if the sender wants a registration; otherwise 0.</summary>
+    public int OwnLeaseMilliseconds { get; init; }
+
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
@@ -31,6 +34,9 @@ internal sealed record LeaseReply(uint Holder, ulong Session, ulong Drops, int M
     /// a write in between.
     /// </summary>
     public ulong ReplicaSession { get; init; }
+
+    /// <summary>For how long the holder's uninterrupted lease from its arbiters extends this lease; 0 without a registration.</summary>
+    public int RegisteredMilliseconds { get; init; }
 }
 
 /// <summary>Tells a lease holder to drop its near copies in this bucket, because an entry in the bucket is being modified.</summary>

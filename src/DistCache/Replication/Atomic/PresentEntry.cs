@@ -1,5 +1,6 @@
 using DistCache.Entries;
 using DistCache.Membership;
+using DistCache.Near;
 using DistCache.Protocol;
 using DistCache.Routing;
 using DistCache.Storage;
@@ -13,7 +14,7 @@ namespace DistCache.Replication;
 internal sealed class PresentEntry(
     ReadOnlyMemory<byte> key,
     NodeContext context,
-    OwnerLease lease,
+    NodeLease lease,
     OutdatedCopies outdated,
     OvertakenWrites overtaken
 )
@@ -27,7 +28,7 @@ internal sealed class PresentEntry(
     /// <summary>This node is the slot's primary, but lacks a write: a caller knows of a higher version.</summary>
     private bool _isBehind;
 
-    /// <summary>This node has no <see cref="OwnerLease"/>, so the other owners may have writes that it lacks.</summary>
+    /// <summary>This node has no <see cref="NodeLease"/>, so the other owners may have writes that it lacks.</summary>
     private bool _lacksLease;
 
     public ReadOnlyMemory<byte> Key { get; } = key.ToArray();
@@ -165,7 +166,7 @@ internal sealed class PresentEntry(
     /// </summary>
     private async ValueTask<bool> WasLeasedAsync(RoutingSnapshot routing, long startedAt) =>
         await lease.ConfirmAsync(routing).ConfigureAwait(false)
-        && (!LeaseArbiter.ExistsIn(routing) || context.Time.GetElapsedTime(startedAt) < context.Replication.Timeouts.Suspension / 2);
+        && (!Arbiters.CanSuspendIn(routing) || context.Time.GetElapsedTime(startedAt) < context.Replication.Timeouts.Suspension / 2);
 
     private async ValueTask<bool> TryAskAllAsync(RoutingSnapshot routing, SlotRole role)
     {

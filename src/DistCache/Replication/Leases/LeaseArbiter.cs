@@ -1,12 +1,13 @@
 using DistCache.Guarding;
 using DistCache.Membership;
+using DistCache.Near;
 using DistCache.Protocol;
 using DistCache.Routing;
 
 namespace DistCache.Replication;
 
 /// <summary>
-/// Grants and suspends the <see cref="OwnerLease"/> of other nodes. Each owner has two arbiters. A lease needs one of them and a suspension
+/// Grants and suspends the <see cref="NodeLease"/> of other nodes. Each owner has two arbiters. A lease needs one of them and a suspension
 /// needs both. So a suspended owner has no lease, and a single stalled node takes no other node's lease away.
 /// </summary>
 internal sealed class LeaseArbiter(NodeContext context)
@@ -23,13 +24,6 @@ internal sealed class LeaseArbiter(NodeContext context)
             return _owners.TryGetValue(name, out var owner) ? (owner.LeaseEnd, owner.SuspendedUntil) : null;
         }
     }
-
-    /// <summary>Whether owners have arbiters. Without a third node or without replicas, no node could take an owner's place.</summary>
-    public static bool ExistsIn(RoutingSnapshot routing) => routing.Owners.Length > 2 && routing.SlotMap.OwnerCount > 1;
-
-    /// <summary>The arbiters of the node with this index in the slot map: the next two nodes there.</summary>
-    public static Member[] Of(int owner, RoutingSnapshot routing) =>
-        [routing.Owners[(owner + 1) % routing.Owners.Length], routing.Owners[(owner + 2) % routing.Owners.Length]];
 
     public ArbiterReply Grant(NodeName to)
     {

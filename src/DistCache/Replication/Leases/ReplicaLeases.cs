@@ -2,6 +2,7 @@ using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Guarding;
 using DistCache.Membership;
+using DistCache.Near;
 using DistCache.Protocol;
 using DistCache.Routing;
 
@@ -37,15 +38,15 @@ internal sealed class ReplicaLeases(NodeContext context, ReplicaComparison compa
     {
         lock (_lock)
         {
-            return _replicas.GetValueOrDefault(replica)?.LeaseEnd;
+            return _replicas.GetValueOrDefault(replica)?.Lease?.End;
         }
     }
 
     /// <summary>Extends a lease that was just granted to the holder's replicas, if they are trusted.</summary>
-    public LeaseReply Extend(NodeIdentity to, LeaseRequest request, LeaseReply lease)
+    public LeaseReply Extend(NodeIdentity to, LeaseRequest request, LeaseReply lease, GrantedLease granted)
     {
         var routing = _routingManager.Current;
-        if (!request.WantsReplicas || lease.Holder == 0 || !routing.Knows(to) || routing.HasTemporaryReplicas || !routing.Import.IsComplete)
+        if (!request.WantsReplicas || !routing.Knows(to) || routing.HasTemporaryReplicas || !routing.Import.IsComplete)
         {
             return lease;
         }
@@ -59,19 +60,9 @@ internal sealed class ReplicaLeases(NodeContext context, ReplicaComparison compa
             replica = FindOrAddLocked(to.Name, routing, now);
             if (replica.Trust is { IsProved: true } known && known.Identity == to && known.Epoch == routing.Epoch)
             {
-                replica.LeaseEnd = _time.After(_timeouts.LeaseAtPrimary);
-                if (Invariants.AreChecked)
-                {
-                    Invariants.Assert(
-                        replica.LeaseEnd > _time.After(now, TimeSpan.FromMilliseconds(lease.Milliseconds)),
-                        "A replica's lease ends later at the primary than at the replica."
-                    );
-                }
-
-                return lease with
-                {
-                    ReplicaSession = known.Session,
-                };
+                // Two requests of one replica may overtake each other.
+                replica.Lease = replica.Lease?.End > granted.End ? replica.Lease : granted;
+                return lease with { ReplicaSession = known.Session };
             }
 
             // One comparison at a time bounds the cost after a change of the slot map. The other replicas ask again.
@@ -103,33 +94,34 @@ internal sealed class ReplicaLeases(NodeContext context, ReplicaComparison compa
 
         var routing = _routingManager.Current;
         var owners = routing.SlotMap.Owners(Slot.Of(key));
-        var leaseEnd = 0L;
+        var ended = Task.CompletedTask;
         foreach (var owner in owners[0] == routing.SelfIndex ? owners[1..] : [])
         {
             if (hasEntry?.Invoke(routing[owner]) != true)
             {
-                leaseEnd = Math.Max(leaseEnd, Revoke(routing[owner].Name));
+                var ending = Revoke(routing[owner].Name)?.EndAsync() ?? Task.CompletedTask;
+                ended = ended.IsCompleted ? ending : Task.WhenAll(ended, ending);
             }
         }
 
-        return leaseEnd == 0 ? Task.CompletedTask : _time.DelayUntilAsync(leaseEnd);
+        return ended;
     }
 
-    /// <summary>Returns the end of the replica's last lease; 0 if it had none.</summary>
-    private long Revoke(NodeName name)
+    /// <summary>Returns the replica's last lease; null if it had none.</summary>
+    private GrantedLease? Revoke(NodeName name)
     {
         Trust? revoked;
-        long leaseEnd;
+        GrantedLease? lease;
         lock (_lock)
         {
             if (!_replicas.TryGetValue(name, out var replica))
             {
-                return 0;
+                return null;
             }
 
             // While copies keep failing there is no new lease, so only the first writes wait.
             replica.NextComparison = Math.Max(replica.NextComparison, _time.After(_timeouts.LeaseBan));
-            (revoked, replica.Trust, leaseEnd) = (replica.Trust, null, replica.LeaseEnd);
+            (revoked, replica.Trust, lease) = (replica.Trust, null, replica.Lease);
         }
 
         if (revoked is { IsProved: true })
@@ -137,7 +129,7 @@ internal sealed class ReplicaLeases(NodeContext context, ReplicaComparison compa
             Metrics.ReplicaLeaseRevoked();
         }
 
-        return leaseEnd;
+        return lease;
     }
 
     private Replica FindOrAddLocked(NodeName name, RoutingSnapshot routing, long now)
@@ -147,7 +139,11 @@ internal sealed class ReplicaLeases(NodeContext context, ReplicaComparison compa
             return replica;
         }
 
-        foreach (var (gone, _) in _replicas.Where(known => routing.SlotMap.IndexOf(known.Key) < 0 && known.Value.LeaseEnd < now).ToArray())
+        foreach (
+            var (gone, _) in _replicas
+                .Where(known => routing.SlotMap.IndexOf(known.Key) < 0 && known.Value.Lease?.IsOver(now) != false)
+                .ToArray()
+        )
         {
             _replicas.Remove(gone);
         }
@@ -192,8 +188,8 @@ internal sealed class ReplicaLeases(NodeContext context, ReplicaComparison compa
     {
         public Trust? Trust { get; set; }
 
-        /// <summary>When the last lease for the replica's own copies ends, by this node's clock.</summary>
-        public long LeaseEnd { get; set; }
+        /// <summary>The last lease that covered the replica's own copies.</summary>
+        public GrantedLease? Lease { get; set; }
 
         public long NextComparison { get; set; }
 

@@ -13,7 +13,7 @@ namespace DistCache.Replication;
 /// <list type="number">
 /// <item>If an owner answers none of this node's waits for the <see cref="HedgeDelay"/>, this node asks the owner's arbiters to suspend
 /// it.</item>
-/// <item>When both have agreed, the owner has no <see cref="OwnerLease"/>. All waits end, and a coordinator leaves hints and uses a
+/// <item>When both have agreed, the owner has no <see cref="NodeLease"/>. All waits end, and a coordinator leaves hints and uses a
 /// temporary replica. A write needs as many copies as before.</item>
 /// <item>When the owner answers two pings in a row, writes wait for it as usual.</item>
 /// <item>The suspension is renewed until the owner has got this node's hints. Then it runs out.</item>
@@ -44,7 +44,7 @@ internal sealed class StalledOwners(
     /// <summary>The watch of the owner with this index in the slot map; null if that owner cannot be passed over.</summary>
     public OwnerWatch? WatchOf(int owner, RoutingSnapshot routing)
     {
-        if (!LeaseArbiter.ExistsIn(routing) || !_routingManager.IsCurrent(routing))
+        if (!Arbiters.CanSuspendIn(routing) || !_routingManager.IsCurrent(routing))
         {
             return null;
         }
@@ -185,7 +185,7 @@ internal sealed class StalledOwners(
     {
         var request = new SuspendRequest(routing.Owners[owner].Record.Identity, isRenewal);
         var sentAt = _time.GetTimestamp();
-        var replies = await Task.WhenAll(LeaseArbiter.Of(owner, routing).Select(AskAsync)).ConfigureAwait(false);
+        var replies = await Task.WhenAll(Arbiters.Of(owner, routing).Select(AskAsync)).ConfigureAwait(false);
         var milliseconds = replies.Min(static reply => (reply as ArbiterReply)?.Milliseconds ?? 0);
 
         // Writes pass the owner over only in the first half, so that the copy of the last one has time to arrive.

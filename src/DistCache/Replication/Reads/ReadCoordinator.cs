@@ -12,7 +12,7 @@ namespace DistCache.Replication;
 /// <summary>
 /// Coordinates a read.
 /// <list type="number">
-/// <item>A primary with its <see cref="OwnerLease"/> answers from its own memory. So does any owner with
+/// <item>A primary with its <see cref="NodeLease"/> answers from its own memory. So does any owner with
 /// <see cref="ReadFrom.Nearest"/>, and a node without other members.</item>
 /// <item>If the value is in the disk tier, such a node waits for its disk, and asks the other owners too if the disk is slow.</item>
 /// <item>Otherwise it asks the owners: see <see cref="QuorumRead"/>.</item>
@@ -24,7 +24,7 @@ internal sealed class ReadCoordinator(
     NodeContext context,
     ReadRepair repair,
     ReadResponder responder,
-    OwnerLease lease,
+    NodeLease lease,
     StalledOwners stalled,
     HedgeDelay hedgeDelay,
     NearCopies nearCopies,
@@ -243,6 +243,7 @@ internal sealed class ReadCoordinator(
         )
         {
             replicaReads.NoteHitAtPrimary(read.Request.Key.Span, hit.Version);
+            nearCopies.Renewals?.Note(read.Request, hit, read.StartedAt);
             nearCopies.Keep(read.Ticket, read.Request.Key.Span, hit.Version, hit.Remaining, hit.Value);
         }
 

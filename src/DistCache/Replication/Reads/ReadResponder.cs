@@ -10,7 +10,7 @@ namespace DistCache.Replication;
 internal sealed class ReadResponder(
     NodeContext context,
     AccessSync accesses,
-    OwnerLease lease,
+    NodeLease lease,
     OutdatedCopies outdated,
     NearCopyDirectory nearDirectory
 )

@@ -165,6 +165,9 @@ internal sealed class CacheCluster : IDisposable
     /// <summary>Out of this many operations, four are writes on average, and the rest are reads.</summary>
     public int OperationsPerFourWrites { get; init; } = 10;
 
+    /// <summary>The part of its calls that the load makes at present.</summary>
+    public double LoadShare { get; set; } = 1;
+
     /// <summary>The size of each value that the load writes.</summary>
     public int ValueBytes { get; init; } = sizeof(int);
 
@@ -290,7 +293,12 @@ internal sealed class CacheCluster : IDisposable
             }
 
             // As in an application, which is not started before the node has joined or given up.
-            if (node.IsRunning && !node.IsPaused && CacheOf(node).HasStarted)
+            if (
+                node.IsRunning
+                && !node.IsPaused
+                && CacheOf(node).HasStarted
+                && (LoadShare == 1 || Simulation.Random.NextDouble() < LoadShare)
+            )
             {
                 OperateOnce(node);
             }

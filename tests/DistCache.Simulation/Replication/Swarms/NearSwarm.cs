@@ -10,6 +10,9 @@ public sealed class NearSwarm
 {
     private const int Keys = 4;
 
+    /// <summary>Faults hit an idle, a quiet or a busy cluster.</summary>
+    private static readonly double[] LoadShares = [0, 0.05, 1, 1];
+
     private static readonly TimeSpan War = TimeSpan.FromSeconds(15);
 
     /// <summary>The wait before faults excuse nothing, in which briefly unreachable owners receive the writes that they missed.</summary>
@@ -59,6 +62,7 @@ public sealed class NearSwarm
                 !faults.Touched.Contains(reader) && !faults.Touched.Overlaps(cluster.OwnersOf(key, calm));
             for (var end = cluster.Simulation.Elapsed + War; cluster.Simulation.Elapsed < end; )
             {
+                cluster.LoadShare = LoadShares[cluster.Simulation.Random.Next(LoadShares.Length)];
                 faults.InjectOne();
                 if (cluster.Simulation.Random.Next(3) == 0)
                 {
@@ -68,6 +72,7 @@ public sealed class NearSwarm
                 cluster.Simulation.Run(TimeSpan.FromSeconds(3) * cluster.Simulation.Random.NextDouble());
             }
 
+            cluster.LoadShare = 1;
             faults.EndAll();
             cluster.Settle();
             cluster.History.Reconcile(cluster.Simulation.Elapsed);

@@ -72,7 +72,7 @@ internal sealed class ChangeAttemptTests
             _node = _cluster.Nodes[0];
             var (context, data) = (_node.Engine.Context, _node.Engine.Data);
             var key = InMemoryCluster.KeyLedBy(_node, _node);
-            Present = new PresentEntry(key, context, data.OwnerLease, data.Copies.Outdated, data.ReplicaWrites.Overtaken);
+            Present = new PresentEntry(key, context, data.NodeLease, data.Copies.Outdated, data.ReplicaWrites.Overtaken);
             _writer = new NextEntryWriter(context, data.ReplicaWrites, data.NearDirectory);
         }
 

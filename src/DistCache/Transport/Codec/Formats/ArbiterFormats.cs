@@ -1,8 +1,9 @@
 using DistCache.Protocol;
+using MessagePack;
 
 namespace DistCache.Transport;
 
-/// <summary>The messages that grant and suspend owner leases.</summary>
+/// <summary>The messages that grant, suspend and interrupt the leases of nodes.</summary>
 internal static class ArbiterFormats
 {
     public static readonly MessageFormat[] All =
@@ -10,8 +11,15 @@ internal static class ArbiterFormats
         MessageFormat.Request<OwnerLeaseRequest>(
             MessageKind.OwnerLease,
             answeredBy: MessageKind.ArbiterReply,
-            write: (ref _, _) => { },
-            read: (ref _) => OwnerLeaseRequest.Instance
+            write: (ref writer, request) =>
+            {
+                if (request.SlotMapHash is { } hash)
+                {
+                    writer.Write(hash);
+                }
+            },
+            read: (ref reader) =>
+                reader.HasOptional(MessagePackType.Integer) ? new() { SlotMapHash = reader.ReadUInt64() } : OwnerLeaseRequest.Instance
         ),
         MessageFormat.Request<SuspendRequest>(
             MessageKind.Suspend,
@@ -21,6 +29,26 @@ internal static class ArbiterFormats
         ),
         MessageFormat.Reply<ArbiterReply>(
             MessageKind.ArbiterReply,
+            write: (ref writer, reply) =>
+            {
+                writer.Write(reply.Milliseconds);
+                if (reply.Stamp != 0)
+                {
+                    writer.Write(reply.Stamp);
+                }
+            },
+            read: (ref reader) =>
+                new(Milliseconds: reader.ReadInt32()) { Stamp = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt64() : 0 }
+        ),
+        MessageFormat.Request<InterruptRequest>(
+            MessageKind.Interrupt,
+            answeredBy: MessageKind.InterruptReply,
+            write: (ref writer, request) =>
+                writer.Write(request.Holder.ToString()).Write(request.Addressee.ToString()).Flag(request.MayRelay),
+            read: (ref reader) => new(Holder: reader.ReadNodeName(), Addressee: reader.ReadNodeName()) { MayRelay = reader.ReadFlag() }
+        ),
+        MessageFormat.Reply<InterruptReply>(
+            MessageKind.InterruptReply,
             write: (ref writer, reply) => writer.Write(reply.Milliseconds),
             read: (ref reader) => new(Milliseconds: reader.ReadInt32())
         ),

@@ -11,15 +11,35 @@ internal static class NearFormats
         MessageFormat.Request<LeaseRequest>(
             MessageKind.Lease,
             answeredBy: MessageKind.LeaseReply,
-            write: (ref writer, request) => writer.Write(request.SlotMapHash).Flag(request.WantsReplicas),
-            read: (ref reader) => new(SlotMapHash: reader.ReadUInt64()) { WantsReplicas = reader.ReadFlag() }
+            write: (ref writer, request) =>
+            {
+                writer.Write(request.SlotMapHash);
+                if (request.OwnLeaseMilliseconds > 0)
+                {
+                    writer.Write(request.WantsReplicas).Write(request.OwnLeaseMilliseconds);
+                }
+                else
+                {
+                    writer.Flag(request.WantsReplicas);
+                }
+            },
+            read: (ref reader) =>
+                new(SlotMapHash: reader.ReadUInt64())
+                {
+                    WantsReplicas = reader.ReadFlag(),
+                    OwnLeaseMilliseconds = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
+                }
         ),
         MessageFormat.Reply<LeaseReply>(
             MessageKind.LeaseReply,
             write: (ref writer, reply) =>
             {
                 writer.Write(reply.Holder).Write(reply.Session).Write(reply.Drops).Write(reply.Milliseconds);
-                if (reply.ReplicaSession != 0)
+                if (reply.RegisteredMilliseconds > 0)
+                {
+                    writer.Write(reply.ReplicaSession).Write(reply.RegisteredMilliseconds);
+                }
+                else if (reply.ReplicaSession != 0)
                 {
                     writer.Write(reply.ReplicaSession);
                 }
@@ -28,6 +48,7 @@ internal static class NearFormats
                 new(Holder: reader.ReadUInt32(), Session: reader.ReadUInt64(), Drops: reader.ReadUInt64(), Milliseconds: reader.ReadInt32())
                 {
                     ReplicaSession = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt64() : 0,
+                    RegisteredMilliseconds = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
                 }
         ),
         MessageFormat.Request<DropRequest>(

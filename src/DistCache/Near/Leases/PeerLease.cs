@@ -5,7 +5,7 @@ namespace DistCache.Near;
 
 /// <summary>
 /// This node's lease from one primary, and which of that primary's drops have arrived. A lease runs from the time of its request, and is
-/// usable only when all drops up to its number have arrived.
+/// usable only when all drops up to its number have arrived. A <see cref="Registration"/> extends it.
 /// </summary>
 /// <param name="owner">The primary.</param>
 /// <param name="nextGeneration">Returns a number that no lease of this node has had.</param>
@@ -23,11 +23,18 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
     private long _blockedUntil;
     private long _lastRead;
     private long _nextRequest;
+    private volatile LeaseSpell? _askedIn;
 
     public NodeIdentity Owner { get; } = owner;
 
+    /// <summary>The last usable term, which may have lapsed.</summary>
+    public Term? Latest => _term;
+
     /// <summary>The term that runs now; null if there is none.</summary>
-    public Term? At(long now) => _term is { } term && now < term.End ? term : null;
+    public Term? At(long now) => _term is { } term && (now < term.End || term.Registration?.Covers(now) == true) ? term : null;
+
+    /// <summary>Whether a registration belongs to an earlier spell, and the primary was not asked in this spell yet.</summary>
+    public bool WasInterrupted(LeaseSpell spell, long now) => _askedIn != spell && now < _term?.Registration?.End;
 
     /// <summary>Whether this read is one of several in a short time, so that near copies are worth a lease.</summary>
     public bool IsPopular(long now, long within) => now - Interlocked.Exchange(ref _lastRead, now) < within;
@@ -41,14 +48,19 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
         && now >= next
         && Interlocked.CompareExchange(ref _nextRequest, long.MaxValue, next) == next;
 
-    public void EndAsking(long nextRequest) => Volatile.Write(ref _nextRequest, nextRequest);
+    public void EndAsking(LeaseSpell? spell, long nextRequest)
+    {
+        _askedIn = spell;
+        Volatile.Write(ref _nextRequest, nextRequest);
+    }
 
     /// <summary>Takes a lease that the primary has granted.</summary>
     /// <param name="reply">The lease.</param>
     /// <param name="renewAt">When to ask for the next one.</param>
     /// <param name="end">When it ends, by this node's clock.</param>
+    /// <param name="registration">The registration that came with it, if any.</param>
     /// <param name="now">The present timestamp.</param>
-    public void Take(LeaseReply reply, long renewAt, long end, long now)
+    public void Take(LeaseReply reply, long renewAt, long end, Registration? registration, long now)
     {
         lock (_lock)
         {
@@ -71,6 +83,11 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
                 (_session, _generation) = (reply.Session, 0);
             }
 
+            if (hasLostDrop && _term is { } usable)
+            {
+                _term = usable with { Registration = usable.Registration?.EndingBy(end) };
+            }
+
             // The replica may have missed a write, so the tickets of its reads must end.
             var wasRevoked = _replicaSession != 0 && reply.ReplicaSession != _replicaSession;
             _replicaSession = reply.ReplicaSession;
@@ -83,7 +100,11 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
             }
 
             end = Math.Min(Math.Max(end, _term?.End ?? 0), _generationEnd);
-            var term = new Term(reply.Holder, _generation, renewAt, end, CoversReplicas: reply.ReplicaSession != 0);
+            var term = new Term(reply.Holder, _generation, renewAt, end, CoversReplicas: reply.ReplicaSession != 0)
+            {
+                // A recall has overtaken a registration that was requested before the end of the block.
+                Registration = registration?.AskedAt > _blockedUntil ? registration.EndingBy(_generationEnd) : null,
+            };
             if (reply.Drops <= (ulong)_drops.UpTo)
             {
                 BeginLocked(term, reply.Drops);
@@ -136,7 +157,22 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
     /// <param name="Holder">This node's number at the primary.</param>
     /// <param name="Generation">Near copies of an earlier generation are not found any more.</param>
     /// <param name="RenewAt">When the next use asks for a new term.</param>
-    /// <param name="End">From this timestamp on no near copy may be used.</param>
+    /// <param name="End">From this timestamp on a near copy may be used only under the registration.</param>
     /// <param name="CoversReplicas">This node may also answer from its replicas of the primary's slots.</param>
-    internal sealed record Term(uint Holder, uint Generation, long RenewAt, long End, bool CoversReplicas);
+    internal sealed record Term(uint Holder, uint Generation, long RenewAt, long End, bool CoversReplicas)
+    {
+        public Registration? Registration { get; init; }
+    }
+
+    /// <summary>The primary's promise to interrupt this node's spell before a write goes on without this node.</summary>
+    /// <param name="Spell">The spell at the time of the request.</param>
+    /// <param name="AskedAt">The timestamp of the request.</param>
+    /// <param name="RenewAt">When the next use asks for a new registration.</param>
+    /// <param name="End">When the promise ends.</param>
+    internal sealed record Registration(LeaseSpell Spell, long AskedAt, long RenewAt, long End)
+    {
+        public bool Covers(long now) => now < End && now < Spell.End;
+
+        public Registration EndingBy(long end) => end < End ? this with { End = end } : this;
+    }
 }

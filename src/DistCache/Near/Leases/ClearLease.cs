@@ -15,7 +15,7 @@ namespace DistCache.Near;
 /// <item>A clear returns when the client has confirmed it, or when the leases from before the clear have ended.</item>
 /// <item>Without a lease the client uses no near copy, and it renews the lease before it judges the tags of an entry.</item>
 /// </list>
-/// The lease is renewed only while it is used.
+/// The lease is renewed only while it is used. While the client's <see cref="NodeLease"/> runs, one arbiter renews this lease too.
 /// </summary>
 internal sealed class ClearLease(NodeContext context)
 {
@@ -26,6 +26,7 @@ internal sealed class ClearLease(NodeContext context)
 
     private Task _renewal = Task.CompletedTask;
     private long _renewAt = long.MinValue;
+    private long _askArbiterAt = long.MinValue;
     private long _end = long.MinValue;
     private RoutingEpoch? _epoch;
 
@@ -44,6 +45,23 @@ internal sealed class ClearLease(NodeContext context)
         }
 
         return now < Volatile.Read(ref _end);
+    }
+
+    /// <summary>Renews the lease at one server that has just answered.</summary>
+    public void RenewAt(Member arbiter)
+    {
+        lock (_lock)
+        {
+            // Both arbiters answer at about the same time.
+            if (context.Time.GetTimestamp() < _askArbiterAt)
+            {
+                return;
+            }
+
+            _askArbiterAt = context.Time.After(context.Replication.Timeouts.Lease / 5);
+        }
+
+        AskArbiterAsync(arbiter).Forget();
     }
 
     /// <summary>Completes when this client knows the clears from before a timestamp, or when no server can say.</summary>
@@ -89,6 +107,16 @@ internal sealed class ClearLease(NodeContext context)
 
         using var detached = Guard.DetachFromCaller();
         AskAllAsync(done).Forget();
+    }
+
+    private async Task AskArbiterAsync(Member arbiter)
+    {
+        var (done, renewAt) = (new TaskCompletionSource(), context.Time.After(0.75 * context.Replication.Timeouts.Lease));
+        await AskAsync(arbiter, context.Routing.Current.View.Self.Record.Identity, done).ConfigureAwait(false);
+        lock (_lock)
+        {
+            Volatile.Write(ref _renewAt, done.Task.IsCompleted ? Math.Max(_renewAt, renewAt) : _renewAt);
+        }
     }
 
     private async Task AskAllAsync(TaskCompletionSource done)

@@ -8,8 +8,12 @@ namespace DistCache.Near;
 /// <summary>
 /// The leases that this node holds, one from each primary. A lease covers the near copies from that primary, and may also cover this node's
 /// replicas of that primary's slots. A lease is requested and renewed only while it is used.
+/// <para>
+/// A lease is short, but comes with a registration. Under that, this node's own <see cref="NodeLease"/> extends the leases of all
+/// primaries at once. Only while an arbiter is silent, or a member runs an earlier release, is each lease renewed at its primary.
+/// </para>
 /// </summary>
-internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement, TimeSpan longestLife)
+internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement, NodeLease ownLease, TimeSpan longestLife)
 {
     /// <summary>
     /// After a refusal or an answer that cannot be used yet, the next request waits for <c>Timeouts.Lease</c> divided by this number.
@@ -37,23 +41,32 @@ internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement
     /// <summary>The running term of the lease from a primary, which is renewed in time; null if there is none.</summary>
     public PeerLease.Term? Use(RoutingSnapshot routing, ushort primary, long now)
     {
-        if (LeaseFrom(routing, primary) is not { } lease || lease.At(now) is not { } term)
+        if (LeaseFrom(routing, primary) is not { } lease || RunningTerm(lease, routing[primary], now) is not { } term)
         {
             return null;
         }
 
-        if (now >= term.RenewAt)
+        var spell = term.Registration is null ? null : ownLease.UseSpell(routing, now);
+        var renewAt =
+            term.Registration is { } registration && registration.Spell == spell && registration.Covers(now) && IsAlive(routing[primary])
+                ? registration.RenewAt
+                : term.RenewAt;
+        if (now >= renewAt)
         {
-            Renew(lease, routing[primary], routing, now);
+            Renew(lease, routing[primary], routing, UseSpell(routing, now), now);
         }
 
         return !routing.IsClient || Clears.Use(now) ? term : null;
     }
 
     /// <summary>The running term, for a caller that is no reason to renew the lease.</summary>
-    public PeerLease.Term? Find(RoutingSnapshot routing, ushort primary, long now) => LeaseFrom(routing, primary)?.At(now);
+    public PeerLease.Term? Find(RoutingSnapshot routing, ushort primary, long now) =>
+        LeaseFrom(routing, primary) is { } lease ? RunningTerm(lease, routing[primary], now) : null;
 
-    /// <summary>Returns the running term for a read that goes to the primary. If there is none, frequent reads request a lease.</summary>
+    /// <summary>
+    /// Returns the running term for a read that goes to the primary. If there is none, the read asks for a registration. Where a
+    /// registration is of no use, only frequent reads request a lease.
+    /// </summary>
     public PeerLease.Term? Want(RoutingSnapshot routing, ushort primary, long now)
     {
         if (LeaseFrom(routing, primary) is not { } lease)
@@ -61,17 +74,47 @@ internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement
             return null;
         }
 
-        var term = lease.At(now);
-        if (lease.IsPopular(now, _lease) && term is null)
+        var isPopular = lease.IsPopular(now, _lease);
+        if (RunningTerm(lease, routing[primary], now) is { } term)
         {
-            Renew(lease, routing[primary], routing, now);
+            return term;
+        }
+
+        var spell = UseSpell(routing, now);
+        var isRegistered = lease.Latest?.Registration is { } registration && registration.Spell == spell && now < registration.End;
+        if (isPopular || (spell is not null && !isRegistered))
+        {
+            Renew(lease, routing[primary], routing, spell, now);
             if (routing.IsClient)
             {
                 Clears.Use(now);
             }
         }
 
-        return term;
+        return null;
+    }
+
+    /// <summary>Registers again after an interruption, so that the next reads find their near copies valid.</summary>
+    public void FollowSpell(RoutingEpoch epoch, Member arbiter, LeaseSpell spell)
+    {
+        var (routing, now) = (_routingManager.Current, _time.GetTimestamp());
+        if (routing.Epoch != epoch || _leases is not { } leases || leases.Epoch != epoch)
+        {
+            return;
+        }
+
+        if (routing.IsClient)
+        {
+            Clears.RenewAt(arbiter);
+        }
+
+        for (var primary = 0; primary < leases.ByOwner.Length; primary++)
+        {
+            if (leases.ByOwner[primary].WasInterrupted(spell, now))
+            {
+                Renew(leases.ByOwner[primary], routing.Owners[primary], routing, spell, now);
+            }
+        }
     }
 
     /// <summary>
@@ -115,9 +158,21 @@ internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement
         }
     }
 
-    /// <summary>Ends the lease from a primary, and takes no new lease from it for this long.</summary>
+    /// <summary>A primary that is suspected may be cut off, and unable to keep the promise of a registration.</summary>
+    private static bool IsAlive(Member primary) => primary.State == MemberState.Alive;
+
+    private static PeerLease.Term? RunningTerm(PeerLease lease, Member primary, long now) =>
+        lease.At(now) is { } term && (now < term.End || IsAlive(primary)) ? term : null;
+
+    private LeaseSpell? UseSpell(RoutingSnapshot routing, long now) =>
+        ownLease.CanRegister(routing) ? ownLease.UseSpell(routing, now) : null;
+
+    /// <summary>
+    /// Ends the lease from a primary, and takes no new lease from it for this long. The name decides, because this node may not know yet
+    /// that the primary has restarted.
+    /// </summary>
     private void Block(NodeIdentity primary, TimeSpan duration) =>
-        LeasesOf(_routingManager.Current).Find(primary)?.Block(_time.After(duration));
+        Array.Find(LeasesOf(_routingManager.Current).ByOwner, lease => lease.Owner.Name == primary.Name)?.Block(_time.After(duration));
 
     private PeerLease? LeaseFrom(RoutingSnapshot routing, ushort owner)
     {
@@ -145,7 +200,7 @@ internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement
 
     private uint NextGeneration() => Interlocked.Increment(ref _lastGeneration);
 
-    private void Renew(PeerLease lease, Member primary, RoutingSnapshot routing, long now)
+    private void Renew(PeerLease lease, Member primary, RoutingSnapshot routing, LeaseSpell? spell, long now)
     {
         if (!lease.TryAsk(now))
         {
@@ -154,16 +209,20 @@ internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement
 
         using (Guard.DetachFromCaller())
         {
-            RenewAsync(lease, primary, routing).Forget();
+            RenewAsync(lease, primary, routing, spell).Forget();
         }
     }
 
-    private async Task RenewAsync(PeerLease lease, Member primary, RoutingSnapshot routing)
+    private async Task RenewAsync(PeerLease lease, Member primary, RoutingSnapshot routing, LeaseSpell? spell)
     {
         var sentAt = _time.GetTimestamp();
         try
         {
-            var request = new LeaseRequest(routing.SlotMap.Hash) { WantsReplicas = WantsReplicaReads(routing) };
+            var request = new LeaseRequest(routing.SlotMap.Hash)
+            {
+                WantsReplicas = WantsReplicaReads(routing),
+                OwnLeaseMilliseconds = spell is null ? 0 : (int)_options.Timeouts.OwnerLease.TotalMilliseconds,
+            };
             if (
                 agreement.AllowsLeases(routing)
                 && await _peerClient
@@ -176,14 +235,23 @@ internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement
                     reply,
                     sentAt + (_lease / 2),
                     sentAt + (long)(reply.Milliseconds / 1_000.0 * _time.TimestampFrequency),
+                    spell is null ? null : RegistrationOf(request, reply, spell, sentAt),
                     _time.GetTimestamp()
                 );
             }
         }
         finally
         {
-            lease.EndAsking(_time.GetTimestamp() + (_lease / RetriesPerLease));
+            lease.EndAsking(spell, _time.GetTimestamp() + (_lease / RetriesPerLease));
         }
+    }
+
+    private PeerLease.Registration? RegistrationOf(LeaseRequest request, LeaseReply reply, LeaseSpell spell, long sentAt)
+    {
+        // The primary trusts a replica only after a comparison, whose result a later request fetches.
+        var length = TimeSpan.FromMilliseconds(reply.RegisteredMilliseconds);
+        var renewAt = request.WantsReplicas && reply.ReplicaSession == 0 ? sentAt + (_lease / 2) : _time.After(sentAt, length / 2);
+        return length > TimeSpan.Zero ? new(spell, sentAt, renewAt, _time.After(sentAt, length)) : null;
     }
 
     /// <param name="Epoch">The leases are valid only in this routing epoch.</param>

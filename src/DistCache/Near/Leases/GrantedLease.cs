@@ -1,0 +1,58 @@
+using DistCache.Guarding;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Near;
+
+/// <summary>
+/// What a primary has promised a holder with one <see cref="LeaseReply"/>. Ending it also ends all earlier promises to that holder. The
+/// times are timestamps of this node's clock.
+/// </summary>
+/// <param name="holder">The member.</param>
+/// <param name="arbiters">The member's arbiters.</param>
+/// <param name="interruptions">Ends the registration.</param>
+/// <param name="time">The clock.</param>
+internal sealed class GrantedLease(Member holder, Member[] arbiters, Interruptions interruptions, TimeProvider time)
+{
+    private TaskCompletionSource? _ending;
+
+    /// <summary>Until then the holder needs no lease of its own.</summary>
+    public required long End { get; init; }
+
+    /// <summary>Until then the holder may rely on its own lease. Without a registration it equals <see cref="End"/>.</summary>
+    public required long RegisteredUntil { get; init; }
+
+    public bool IsOver(long now) => now >= RegisteredUntil || Volatile.Read(ref _ending) is { Task.IsCompleted: true };
+
+    /// <summary>Completes when the holder must ask this node again before it uses a near copy or a replica.</summary>
+    public Task EndAsync()
+    {
+        if (IsOver(time.GetTimestamp()))
+        {
+            return Task.CompletedTask;
+        }
+
+        if (Volatile.Read(ref _ending) is null)
+        {
+            var job = new GuardedJob(RunOutAsync);
+            if (Interlocked.CompareExchange(ref _ending, new TaskCompletionSource(), null) is null)
+            {
+                job.Run();
+            }
+        }
+
+        return time.Rejoin(_ending!.Task);
+    }
+
+    private async Task RunOutAsync()
+    {
+        if (RegisteredUntil > End)
+        {
+            await interruptions.InterruptAsync(holder, arbiters).ConfigureAwait(false);
+        }
+
+        await time.DelayUntilAsync(End).ConfigureAwait(false);
+        _ending!.TrySetResult();
+    }
+}

@@ -1,0 +1,146 @@
+using System.Collections.Concurrent;
+using DistCache.Guarding;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Near;
+
+/// <summary>
+/// Ends the <see cref="LeaseSpell"/> of a member that a write cannot wait for, and with it the member's registrations.
+/// <list type="number">
+/// <item>A spell needs the member and all its arbiters. So it is enough that one of them hears of the interruption.</item>
+/// <item>Its answer says how long the spell can still last, and the write waits for that long.</item>
+/// <item>If none of them answers, they have died or are on the other side of a partition. The write goes on. This node repeats the
+/// interruption until it arrives, also through other members.</item>
+/// </list>
+/// tests/models/lease.pml checks the first two rules.
+/// </summary>
+internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, NodeLease ownLease)
+{
+    private static readonly PeerFault WrongAddressee = new(FaultKind.Failed, "The interruption is addressed to another node.");
+
+    private readonly TimeProvider _time = context.Time;
+    private readonly Timeouts _timeouts = context.Replication.Timeouts;
+
+    /// <summary>The interruption that is repeated for each member. A later interruption replaces it.</summary>
+    private readonly ConcurrentDictionary<NodeIdentity, Interruption> _repeated = new();
+
+    /// <summary>Completes when the member's present spell has ended, or the member counts as partitioned.</summary>
+    public Task InterruptAsync(Member holder, Member[] arbiters)
+    {
+        if (Array.Exists(arbiters, context.Routing.Current.IsSelf))
+        {
+            return _time.DelayUntilAsync(_time.After(stamps.Interrupt(holder.Name) ?? _timeouts.OwnerLeaseAtArbiter));
+        }
+
+        var interruption = new Interruption(holder.Record.Identity, [.. arbiters, holder]);
+        using var detached = Guard.DetachFromCaller();
+        new GuardedJob(() => DeliverAsync(interruption)).Run();
+        return interruption.Task;
+    }
+
+    public ValueTask<PeerReply> HandleAsync(InterruptRequest request)
+    {
+        var view = context.Routing.Current.View;
+        if (request.Addressee != view.Self.Name)
+        {
+            return request.MayRelay && view.Find(request.Addressee) is { IsLive: true } addressee
+                ? context.PeerClient.SendAsync(addressee.Address, request with { MayRelay = false }, _timeouts.ReplicaReply, default)
+                : new(WrongAddressee);
+        }
+
+        if (request.Holder == view.Self.Name)
+        {
+            ownLease.Interrupt();
+        }
+
+        var left = stamps.Interrupt(request.Holder);
+        return new(new InterruptReply(left is { } known ? (int)Math.Ceiling(known.TotalMilliseconds) : int.MaxValue));
+    }
+
+    private async Task DeliverAsync(Interruption interruption)
+    {
+        var startedAt = _time.GetTimestamp();
+        var deadline = _time.After(startedAt, _timeouts.OwnerLeaseAtArbiter);
+        for (var sentAt = startedAt; sentAt < deadline; sentAt = _time.GetTimestamp())
+        {
+            await AskAllAsync(interruption, _time.GetElapsedTime(sentAt, deadline), relay: null).ConfigureAwait(false);
+            if (interruption.HasArrived)
+            {
+                return;
+            }
+
+            // A broken connection fails at once, and proves nothing.
+            await _time.DelayUntilAsync(Math.Min(deadline, _time.After(sentAt, _timeouts.RecallRetry))).ConfigureAwait(false);
+
+            // Neither does silence while this node is paused or overloaded: its requests may not have left.
+            var wasLate = _timeouts.IsLate(_time.GetElapsedTime(deadline));
+            if ((wasLate || context.PeerClient.Overload.AllowsAnotherAttempt(startedAt, sentAt)) && IsNeeded(interruption, startedAt))
+            {
+                deadline = _time.After(_timeouts.PrimaryReply);
+            }
+        }
+
+        // The caller's code may run when the task completes, so the repetition begins first.
+        new GuardedJob(() => RepeatAsync(interruption, startedAt)).Run();
+        interruption.TrySetResult();
+    }
+
+    private async Task RepeatAsync(Interruption interruption, long startedAt)
+    {
+        _repeated[interruption.Holder] = interruption;
+        while (
+            !interruption.HasArrived
+            && IsNeeded(interruption, startedAt)
+            && _repeated.GetValueOrDefault(interruption.Holder) == interruption
+        )
+        {
+            var rest = Task.Delay(_timeouts.ReplicaReply, _time);
+            var relays = context.Routing.Current.Others.RemoveAll(other =>
+                Array.Exists(interruption.Addressees, one => one.Name == other.Name)
+            );
+            var relay = relays.IsEmpty ? null : relays[context.Random.Next(relays.Length)];
+            await Task.WhenAll(rest, AskAllAsync(interruption, _timeouts.ReplicaReply, relay)).ConfigureAwait(false);
+        }
+
+        _repeated.TryRemove(KeyValuePair.Create(interruption.Holder, interruption));
+    }
+
+    /// <summary>A member that was declared dead gets a recall when it returns.</summary>
+    private bool IsNeeded(Interruption interruption, long startedAt) =>
+        !context.Tasks.Stopping.IsCancellationRequested
+        && _time.GetElapsedTime(startedAt) < Timeouts.RegistrationAtPrimary
+        && context.Routing.Current.Others.Any(member => member.Record.Identity == interruption.Holder);
+
+    private Task AskAllAsync(Interruption interruption, TimeSpan timeout, Member? relay)
+    {
+        var holder = interruption.Holder.Name;
+        return Task.WhenAll([
+            .. interruption.Addressees.Select(addressee => AskAsync(addressee, new InterruptRequest(holder, addressee.Name))),
+            relay is null ? Task.CompletedTask : AskAsync(relay, new InterruptRequest(holder, Addressee: holder) { MayRelay = true }),
+        ]);
+
+        async Task AskAsync(Member member, InterruptRequest request)
+        {
+            if (await context.PeerClient.SendAsync(member.Address, request, timeout, default).ConfigureAwait(false) is InterruptReply reply)
+            {
+                interruption.HasArrived = true;
+
+                // This node registers no holder whose lease is longer than its own.
+                var left = TimeSpan.FromMilliseconds(Math.Min(reply.Milliseconds, _timeouts.OwnerLeaseAtArbiter.TotalMilliseconds));
+                await _time.DelayUntilAsync(_time.After(left)).ConfigureAwait(false);
+                interruption.TrySetResult();
+            }
+        }
+    }
+
+    private sealed class Interruption(NodeIdentity holder, Member[] addressees) : TaskCompletionSource
+    {
+        public NodeIdentity Holder => holder;
+
+        public Member[] Addressees => addressees;
+
+        public bool HasArrived { get; set; }
+    }
+}

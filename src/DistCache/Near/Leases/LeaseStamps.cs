@@ -1,0 +1,111 @@
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Near;
+
+/// <summary>
+/// An arbiter's side of a <see cref="LeaseSpell"/>. Its grants to a member carry the same stamp until a node interrupts that member. No
+/// stamp is used again, so whatever the arbiter forgets is an interruption too.
+/// </summary>
+internal sealed class LeaseStamps(NodeContext context, SlotMapAgreement agreement)
+{
+    private readonly Lock _lock = new();
+    private readonly Dictionary<NodeName, Holder> _holders = [];
+    private ulong _stamps;
+
+    /// <summary>Adds a stamp to a lease that was just granted, unless a write could go on without telling the member.</summary>
+    public ArbiterReply Stamp(NodeIdentity to, OwnerLeaseRequest request, ArbiterReply lease)
+    {
+        if (request.SlotMapHash is not { } hash || lease.Milliseconds == 0)
+        {
+            return lease;
+        }
+
+        lock (_lock)
+        {
+            var routing = context.Routing.Current;
+            var isMember = routing.View.Find(to.Name) is { IsLive: true } member && member.Record.Identity == to;
+            if (!isMember || hash != routing.SlotMap.Hash || !agreement.AllowsLeases(routing))
+            {
+                _holders.GetValueOrDefault(to.Name)?.Epoch = null;
+                return lease;
+            }
+
+            var holder = FindOrAddLocked(to.Name, routing);
+            if (holder.Epoch != routing.Epoch)
+            {
+                // The incarnation keeps the stamps of a restarted arbiter apart from its earlier stamps.
+                (holder.Epoch, holder.Stamp) = (
+                    routing.Epoch,
+                    StableHash.Mix((ulong)routing.View.Self.Record.Identity.Incarnation) + ++_stamps
+                );
+            }
+
+            holder.End = context.Time.After(context.Replication.Timeouts.OwnerLeaseAtArbiter);
+            return lease with { Stamp = holder.Stamp };
+        }
+    }
+
+    /// <summary>Returns how long the member's spell can still last; null if only an earlier process could know.</summary>
+    public TimeSpan? Interrupt(NodeName member)
+    {
+        lock (_lock)
+        {
+            if (!_holders.TryGetValue(member, out var holder))
+            {
+                return null;
+            }
+
+            holder.Epoch = null;
+            var now = context.Time.GetTimestamp();
+            return context.Time.GetElapsedTime(now, Math.Max(now, holder.End));
+        }
+    }
+
+    public void InterruptAll()
+    {
+        lock (_lock)
+        {
+            foreach (var holder in _holders.Values)
+            {
+                holder.Epoch = null;
+            }
+        }
+    }
+
+    /// <summary>The timestamp at which the last stamped grant to a member ends; null if there was none. For tests.</summary>
+    public long? EndOf(NodeName member)
+    {
+        lock (_lock)
+        {
+            return _holders.GetValueOrDefault(member)?.End;
+        }
+    }
+
+    private Holder FindOrAddLocked(NodeName name, RoutingSnapshot routing)
+    {
+        if (_holders.TryGetValue(name, out var known))
+        {
+            return known;
+        }
+
+        var now = context.Time.GetTimestamp();
+        foreach (var (gone, _) in _holders.Where(other => other.Value.End < now && routing.View.Find(other.Key) is not { IsLive: true }))
+        {
+            _holders.Remove(gone);
+        }
+
+        return _holders[name] = new Holder();
+    }
+
+    private sealed class Holder
+    {
+        public ulong Stamp { get; set; }
+
+        /// <summary>The routing epoch for which the stamp is valid; null after an interruption.</summary>
+        public RoutingEpoch? Epoch { get; set; }
+
+        public long End { get; set; }
+    }
+}
