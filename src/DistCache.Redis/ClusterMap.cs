@@ -30,11 +30,15 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
     /// </summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(30);
 
+    /// <summary>The notices are read for so many rounds after a change of the members or a use of the map. An idle port reads none.</summary>
+    private const int RoundsToLearn = 10;
+
     private readonly IDistCache _ports = node.NoticesWithPrefix(KeySpaces.RedisPort.Text);
     private readonly CancellationTokenSource _stopping = new();
     private volatile Dictionary<NodeIdentity, (string Host, int Port)> _known = [];
     private volatile Rendered? _rendered;
     private string _address = "";
+    private volatile bool _wasUsed;
     private bool _isLocal;
     private Task _loop = Task.CompletedTask;
 
@@ -53,6 +57,7 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
     /// <summary>Another node that leads the slot, answers and has a Redis port; null if this node should serve the command.</summary>
     public RedisNode? FindOther(Slot slot)
     {
+        NoteUse();
         var view = node.Topology.Current;
         var primary = view.PrimaryOf(slot);
         return view.IsSelf(primary) || !node.Topology.IsReachable(primary) || !_known.TryGetValue(primary.Record.Identity, out var address)
@@ -66,6 +71,7 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
     /// </summary>
     public Member[] ScannedHere(TopologyView view)
     {
+        NoteUse();
         var known = _known;
         var hasPort = view.Owners.ToLookup(owner => view.IsSelf(owner) || known.ContainsKey(owner.Record.Identity));
         var isFirst = view.IsSelf(hasPort[true].FirstOrDefault(view.Self));
@@ -162,8 +168,18 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
             ? (address[..colon].Trim('[', ']'), port)
             : (address, 0);
 
+    private void NoteUse()
+    {
+        // Most commands only read the flag, so their threads do not contend for it.
+        if (!_wasUsed)
+        {
+            _wasUsed = true;
+        }
+    }
+
     private async Task RunAsync()
     {
+        var (view, roundsLeft) = (node.Topology.Current, RoundsToLearn);
         for (var round = 0; !_stopping.IsCancellationRequested; round++)
         {
             try
@@ -181,7 +197,16 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
                         .ConfigureAwait(false);
                 }
 
-                await LearnAsync(_stopping.Token).ConfigureAwait(false);
+                if (_wasUsed || view != node.Topology.Current)
+                {
+                    (_wasUsed, view, roundsLeft) = (false, node.Topology.Current, RoundsToLearn);
+                }
+
+                if (roundsLeft > 0)
+                {
+                    await LearnAsync(_stopping.Token).ConfigureAwait(false);
+                    roundsLeft--;
+                }
             }
             catch (Exception exception)
                 when (exception is DistCacheUnavailableException or ObjectDisposedException or OperationCanceledException)

@@ -6,7 +6,7 @@ namespace DistCache.Guarding;
 /// </summary>
 internal sealed class TimerGrid : TimeProvider
 {
-    /// <summary>A timer whose period is a multiple of this time joins the grid. Its first call comes up to this much earlier.</summary>
+    /// <summary>A timer whose period is a multiple of this time joins the grid. Its first call comes up to this much later.</summary>
     public static readonly TimeSpan Step = TimeSpan.FromMilliseconds(250);
 
     private static readonly TimerGrid Shared = new();
@@ -25,6 +25,6 @@ internal sealed class TimerGrid : TimeProvider
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {
         var joins = period > TimeSpan.Zero && dueTime == period && period.Ticks % Step.Ticks == 0;
-        return base.CreateTimer(callback, state, joins ? dueTime - SinceLastStep : dueTime, period);
+        return base.CreateTimer(callback, state, joins ? RoundUp(dueTime) : dueTime, period);
     }
 }

@@ -142,6 +142,7 @@ internal sealed class LossDetector(
     public void Hear(LossNoticeRequest notice)
     {
         Sender sender;
+        bool isNews;
         lock (_lock)
         {
             if (_tasks is null)
@@ -150,9 +151,10 @@ internal sealed class LossDetector(
             }
 
             sender = SenderOfLocked(notice.Sender);
+            isNews = notice.Silent is { } silent && !KeepAskingLocked(SenderOfLocked(silent));
         }
 
-        if (notice.IsMemberSilent)
+        if (isNews)
         {
             ReportLoss();
         }
@@ -160,11 +162,32 @@ internal sealed class LossDetector(
         SettleAsync(sender, notice.Published, isWatching() ? notice.Changed : 0).Forget();
     }
 
+    /// <summary>Asks all members now and in the next rounds, because notices may not arrive.</summary>
+    public void AskAll()
+    {
+        lock (_lock)
+        {
+            _enrolment = default;
+        }
+
+        Follow();
+    }
+
     /// <summary>Tells all subscribers and watchers that they may have missed something.</summary>
     public void ReportLoss()
     {
         messagesLost();
         changesLost();
+    }
+
+    /// <summary>
+    /// Has this node ask a member that another member finds silent, so that one cut link does not keep alarming all subscribers. Returns
+    /// true if this node was asking the member already, and so notices a loss by itself.
+    /// </summary>
+    private bool KeepAskingLocked(Sender silent)
+    {
+        silent.RoundsToAsk = RoundsAfterChange;
+        return silent is { IsMember: true, RoundsAsked: > 1 };
     }
 
     private bool Take(NodeIdentity from, Func<Sender, ReceivedNumbers> numbersOf, long number)
@@ -185,16 +208,20 @@ internal sealed class LossDetector(
         _senders.Clear();
     }
 
-    /// <summary>A lost withdrawal costs only messages. A withdrawal that overtakes a new enrolment is undone in the next round.</summary>
+    /// <summary>A withdrawal that overtakes a new enrolment is undone in the next round.</summary>
     private async Task WithdrawAsync()
     {
         // The last enrolment may still be on its way.
         await Task.Delay(AnswerTimeout, context.SystemTime).ConfigureAwait(false);
         var routing = context.Routing.Current;
         var withdrawal = new LastNumbersRequest(routing.View.Self.Record.Identity, Watches: false) { Withdraws = true };
-        foreach (var member in Volatile.Read(ref _subscribers) == 0 ? routing.Others : [])
+        foreach (var member in routing.Others)
         {
-            context.PeerClient.SendAsync(member.Address, withdrawal, AnswerTimeout, CancellationToken.None).AsTask().Forget();
+            context.Tasks.Retry(nameof(LossDetector), MaximumRoundsAway * Interval, async () =>
+                Volatile.Read(ref _subscribers) > 0
+                || await context.PeerClient.SendAsync(member.Address, withdrawal, AnswerTimeout, default).ConfigureAwait(false)
+                    is not PeerFault { Kind: FaultKind.TimedOut or FaultKind.Unreachable }
+            );
         }
     }
 
@@ -255,19 +282,30 @@ internal sealed class LossDetector(
         // A member that has not enrolled this node does not report its successor either.
         var isRingBroken = routing.Others.Any(member => !SenderOfLocked(member.Record.Identity).HasEnrolled);
         List<(Member, Sender)> asked = [];
+
+        // A newcomer takes over the watch of the next member, and needs a moment to begin.
+        var followsNewcomer = routing.LiveMembers is [.., var last] && !SenderOfLocked(last.Record.Identity).IsMember;
         foreach (var member in routing.LiveMembers)
         {
             var sender = SenderOfLocked(member.Record.Identity);
-            if (hasSelfChanged || !sender.IsMember || member.State != MemberState.Alive)
+            var isUrgent = hasSelfChanged || followsNewcomer || !sender.IsMember;
+            if (isUrgent || member.State != MemberState.Alive)
             {
                 sender.RoundsToAsk = RoundsAfterChange;
             }
 
-            if (!routing.IsSelf(member) && (!sender.IsMember || (isRound && (isRingBroken || sender.RoundsToAsk > 0))))
+            var isAsked = !routing.IsSelf(member) && (isUrgent || (isRound && (isRingBroken || sender.RoundsToAsk > 0)));
+            if (isAsked)
             {
                 asked.Add((member, sender));
             }
 
+            if (isRound)
+            {
+                sender.RoundsAsked = isAsked ? sender.RoundsAsked + 1 : 0;
+            }
+
+            followsNewcomer = !sender.IsMember;
             (sender.IsMember, sender.RoundsAway) = (true, 0);
         }
 
@@ -378,6 +416,9 @@ internal sealed class LossDetector(
 
         /// <summary>How many more rounds the member must answer, even if it has enrolled this node.</summary>
         public int RoundsToAsk { get; set; }
+
+        /// <summary>In how many of the last rounds in a row the member was asked.</summary>
+        public long RoundsAsked { get; set; }
 
         public int RoundsAway { get; set; }
     }

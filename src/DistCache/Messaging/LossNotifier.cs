@@ -38,6 +38,9 @@ internal sealed class LossNotifier(
     /// <summary>The time between two notices of numbers to one subscriber, and the time-out of a notice.</summary>
     private static readonly TimeSpan RepeatInterval = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>A detour is not acknowledged, and costs a message for each member on its way. So it repeats old news seldom.</summary>
+    private static readonly TimeSpan DetourInterval = TimeSpan.FromSeconds(10);
+
     private readonly TimeProvider _time = context.SystemTime;
     private readonly Lock _lock = new();
     private readonly Dictionary<NodeIdentity, Subscriber> _subscribers = [];
@@ -45,6 +48,7 @@ internal sealed class LossNotifier(
     /// <summary>The last numbers at each of the latest checks.</summary>
     private readonly Queue<(long Published, long Changed)> _recent = new();
 
+    private NodeIdentity? _lastSilent;
     private bool _hasOwnSubscribers;
     private bool _isWatching;
     private bool _isChecking;
@@ -54,6 +58,9 @@ internal sealed class LossNotifier(
 
     private NodeIdentity Self => context.Routing.Current.View.Self.Record.Identity;
 
+    private GuardedJob Checks =>
+        field ??= new(() => context.Tasks.RepeatAsync(nameof(LossNotifier), CheckInterval, async () => Check(), TryEndChecks));
+
     public LastNumbersReply Handle(LastNumbersRequest request)
     {
         var published = lastPublished();
@@ -61,7 +68,10 @@ internal sealed class LossNotifier(
             Self,
             sender.FindFirstUnderWay(request.Sender) - 1 ?? published,
             feed.LastNumberFor(request.Sender, request.Watches)
-        );
+        )
+        {
+            HoldsNotice = ring.HoldsNotice,
+        };
         if (request.Withdraws)
         {
             lock (_lock)
@@ -119,6 +129,7 @@ internal sealed class LossNotifier(
     /// <summary>Called after a number was used. Runs a timer until all subscribers have confirmed it.</summary>
     public void ExpectConfirmations()
     {
+        var checks = Checks;
         lock (_lock)
         {
             if (_isChecking || !HasUnconfirmedLocked())
@@ -130,7 +141,7 @@ internal sealed class LossNotifier(
             _recent.Clear();
         }
 
-        context.Tasks.RepeatAsync(nameof(LossNotifier), CheckInterval, async () => Check(), TryEndChecks).Forget();
+        checks.Run();
     }
 
     private void Enrol(LastNumbersRequest request, LastNumbersReply reply)
@@ -152,8 +163,8 @@ internal sealed class LossNotifier(
     {
         if (!_isWatching)
         {
+            new GuardedJob(() => context.Tasks.RepeatAsync(nameof(MemberRing), LossDetector.Interval, WatchAsync, TryEndWatch)).Run();
             _isWatching = true;
-            context.Tasks.RepeatAsync(nameof(MemberRing), LossDetector.Interval, WatchAsync, TryEndWatch).Forget();
         }
     }
 
@@ -177,7 +188,7 @@ internal sealed class LossNotifier(
 
         // A subscriber that was declared dead may be back.
         ExpectConfirmations();
-        if (!await ring.IsSuccessorSilentAsync().ConfigureAwait(false))
+        if (await ring.FindSilentAsync().ConfigureAwait(false) is not { } silent)
         {
             return;
         }
@@ -185,23 +196,26 @@ internal sealed class LossNotifier(
         (Member Member, Subscriber Subscriber)[] all;
         lock (_lock)
         {
-            all = [.. LiveSubscribersLocked()];
+            (all, _lastSilent) = ([.. LiveSubscribersLocked()], silent);
             Array.ForEach(all, static live => live.Subscriber.Silences++);
         }
 
-        NotifyAsync(all, new LossNoticeRequest(Self, Published: 0, Changed: 0, IsMemberSilent: true)).Forget();
+        NotifyAsync(all, new LossNoticeRequest(Self, Published: 0, Changed: 0) { Silent = silent }).Forget();
         SuccessorSilent?.Invoke();
         ExpectConfirmations();
     }
 
     private bool TryEndWatch()
     {
-        var view = context.Routing.Members;
         lock (_lock)
         {
+            // A dead member stays enrolled: it may return without ever learning that this node had given it up.
             foreach (var identity in _subscribers.Keys)
             {
-                if (view.Find(identity.Name) is not { State: not MemberState.Left } member || member.Record.Identity != identity)
+                if (
+                    context.Routing.Members.Find(identity.Name) is not { State: not MemberState.Left } member
+                    || member.Record.Identity != identity
+                )
                 {
                     _subscribers.Remove(identity);
                 }
@@ -224,12 +238,18 @@ internal sealed class LossNotifier(
             }
 
             var (overdue, now) = (_recent.Dequeue(), _time.GetTimestamp());
-            foreach (var (member, subscriber) in LiveSubscribersLocked())
+            foreach (
+                var (member, subscriber) in LiveSubscribersLocked().Where(live => live.Subscriber.Lacks(overdue.Published, overdue.Changed))
+            )
             {
                 var published = Math.Min(overdue.Published, sender.FindFirstUnderWay(member.Record.Identity) - 1 ?? long.MaxValue);
                 if (now >= subscriber.NextNotice && subscriber.Lacks(published, overdue.Changed))
                 {
-                    due.Add((member, subscriber, new LossNoticeRequest(Self, published, overdue.Changed, subscriber.LacksSilence)));
+                    var notice = new LossNoticeRequest(Self, published, overdue.Changed)
+                    {
+                        Silent = subscriber.LacksSilence ? _lastSilent : null,
+                    };
+                    due.Add((member, subscriber, notice));
                 }
             }
         }
@@ -275,8 +295,25 @@ internal sealed class LossNotifier(
     {
         var sent = Array.ConvertAll(receivers, receiver => TrySendAsync(receiver.Member, receiver.Subscriber, notice));
         await Task.Delay(DetourDelay, _time).ConfigureAwait(false);
-        var unreached = receivers.Where((_, index) => sent[index] is not { IsCompletedSuccessfully: true, Result: true });
+        var unreached = receivers
+            .Where((_, index) => sent[index] is not { IsCompletedSuccessfully: true, Result: true })
+            .Where(receiver => IsDetourDue(receiver.Subscriber, notice));
         ring.PassOn(notice with { Receivers = [.. unreached.Select(static one => one.Member.Name)], Hops = SwimTiming.MaximumMembers });
+    }
+
+    private bool IsDetourDue(Subscriber subscriber, LossNoticeRequest notice)
+    {
+        lock (_lock)
+        {
+            var news = (notice.Published, notice.Changed, subscriber.Silences);
+            if (news == subscriber.Detour.News && _time.GetElapsedTime(subscriber.Detour.At) < DetourInterval)
+            {
+                return false;
+            }
+
+            subscriber.Detour = (news, _time.GetTimestamp());
+            return true;
+        }
     }
 
     private async Task<bool> TrySendAsync(Member member, Subscriber subscriber, LossNoticeRequest notice)
@@ -284,7 +321,7 @@ internal sealed class LossNotifier(
         long silences;
         lock (_lock)
         {
-            (subscriber.NextNotice, silences) = (_time.After(RepeatInterval), notice.IsMemberSilent ? subscriber.Silences : 0);
+            (subscriber.NextNotice, silences) = (_time.After(RepeatInterval), notice.Silent is null ? 0 : subscriber.Silences);
         }
 
         var direct = notice with { Receivers = [member.Name] };
@@ -319,6 +356,9 @@ internal sealed class LossNotifier(
         public long ConfirmedSilences { get; set; }
 
         public long NextNotice { get; set; } = long.MinValue;
+
+        /// <summary>The last notice that has travelled along the ring.</summary>
+        public ((long Published, long Changed, long Silences) News, long At) Detour { get; set; }
 
         public bool LacksSilence => ConfirmedSilences < Silences;
 

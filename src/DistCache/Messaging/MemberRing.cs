@@ -15,28 +15,42 @@ internal sealed class MemberRing(NodeContext context)
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(500);
 
     private NodeIdentity? _watched;
+    private int _passing;
+    private long _failedUntil = long.MinValue;
 
-    /// <summary>Whether the successor does not answer, or has crashed since the last call. Calls must not overlap.</summary>
-    public async Task<bool> IsSuccessorSilentAsync()
+    /// <summary>Raised if the successor <see cref="HoldsNotice"/>: this node's connection to it works, but not the opposite one.</summary>
+    public event Action? NoticeHeldUp;
+
+    /// <summary>Whether a notice has not reached the predecessor since about its last question.</summary>
+    public bool HoldsNotice => Volatile.Read(ref _passing) > 0 || context.SystemTime.GetTimestamp() < Volatile.Read(ref _failedUntil);
+
+    /// <summary>Returns the successor if it does not answer, or has crashed since the last call. Calls must not overlap.</summary>
+    public async Task<NodeIdentity?> FindSilentAsync()
     {
-        var routing = context.Routing.Current;
+        var (routing, previous) = (context.Routing.Current, _watched);
         var successor = routing.Others.MinBy(member => PlaceOf(member, routing));
+        _watched = successor?.Record.Identity;
 
         // Other members may learn of the crash later than this node.
-        var isSilent = _watched is { } previous && HasCrashed(previous);
-        _watched = successor?.Record.Identity;
-        if (!isSilent && successor is not null)
+        if (previous is { } watched && HasCrashed(watched))
         {
-            var request = new LastNumbersRequest(routing.View.Self.Record.Identity, Watches: false);
-            var reply = await context
-                .PeerClient.SendAsync(successor.Address, request, AnswerTimeout, CancellationToken.None)
-                .ConfigureAwait(false);
-
-            // A node of release 0.1 publishes nothing.
-            isSilent = reply is not PeerFault { Kind: FaultKind.Unsupported } && (reply as LastNumbersReply)?.Sender != _watched;
+            return watched;
         }
 
-        return isSilent;
+        if (successor is null)
+        {
+            return null;
+        }
+
+        var request = new LastNumbersRequest(routing.View.Self.Record.Identity, Watches: false);
+        var reply = await context.PeerClient.SendAsync(successor.Address, request, AnswerTimeout, default).ConfigureAwait(false);
+        if (reply is LastNumbersReply { HoldsNotice: true })
+        {
+            NoticeHeldUp?.Invoke();
+        }
+
+        // A node of release 0.1 publishes nothing.
+        return reply is PeerFault { Kind: FaultKind.Unsupported } || (reply as LastNumbersReply)?.Sender == _watched ? null : _watched;
     }
 
     /// <summary>Sends a notice to the predecessor, if it is meant for further members.</summary>
@@ -47,8 +61,23 @@ internal sealed class MemberRing(NodeContext context)
         if (receivers.Length > 0 && notice.Hops > 0)
         {
             var predecessor = routing.Others.MaxBy(member => PlaceOf(member, routing))!;
-            var next = notice with { Receivers = receivers, Hops = notice.Hops - 1 };
-            context.PeerClient.SendAsync(predecessor.Address, next, AnswerTimeout, CancellationToken.None).AsTask().Forget();
+            PassAsync(predecessor, notice with { Receivers = receivers, Hops = notice.Hops - 1 }).Forget();
+        }
+    }
+
+    private async Task PassAsync(Member predecessor, LossNoticeRequest notice)
+    {
+        Interlocked.Increment(ref _passing);
+        try
+        {
+            if (await context.PeerClient.SendAsync(predecessor.Address, notice, AnswerTimeout, default).ConfigureAwait(false) is not Ack)
+            {
+                Volatile.Write(ref _failedUntil, context.SystemTime.After(LossDetector.Interval + AnswerTimeout));
+            }
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _passing);
         }
     }
 

@@ -81,6 +81,7 @@ internal sealed class MessageBus
         _feed.Acknowledged += _notifier.Confirm;
         _feed.Numbered += _notifier.ExpectConfirmations;
         _notifier.SuccessorSilent += _losses.ReportLoss;
+        _ring.NoticeHeldUp += _losses.AskAll;
         writes.Written += ReportWrite;
         cleaner.Cleared += ReportClear;
     }

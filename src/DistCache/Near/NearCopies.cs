@@ -36,14 +36,9 @@ internal sealed class NearCopies(
 {
     private const int NumberBytes = 2 * sizeof(uint);
 
+    private readonly RecentRenewals? _renewals = store is null ? null : new(time);
     private volatile bool _isClosed;
     private uint _clears;
-
-    /// <summary>Null if this node keeps no near copies, and after it has stopped.</summary>
-    public RecentRenewals? Renewals
-    {
-        get => _isClosed ? null : field;
-    } = store is null ? null : new(time);
 
     /// <summary>This node stops, and learns of no more writes.</summary>
     public bool IsClosed => _isClosed;
@@ -147,6 +142,18 @@ internal sealed class NearCopies(
         store.Apply(numbered, info, new ReadOnlySequence<byte>(value), out _);
     }
 
+    /// <inheritdoc cref="RecentRenewals.Note"/>
+    public void NoteRenewal(ReadRequest read, ReadReply hit, long askedAt)
+    {
+        if (hit.Remaining.Window > 0)
+        {
+            _renewals?.Note(read, hit, buckets.StampOf(BucketOf(read.Key.Span)), askedAt);
+        }
+    }
+
+    /// <inheritdoc cref="RecentRenewals.Find"/>
+    public EntryInfo? FindRenewal(ReadOnlySpan<byte> key) => _isClosed ? null : _renewals?.Find(key, buckets.StampOf(BucketOf(key)));
+
     /// <summary>Called before this node reads an entry of which it is the primary. A write of the entry invalidates the ticket.</summary>
     public EntryTicket BeginLocal(ReadOnlySpan<byte> key)
     {
@@ -180,8 +187,7 @@ internal sealed class NearCopies(
 
     /// <summary>Invalidates the key's near copy and tickets: this node has stored another version, or begins to write one.</summary>
     /// <returns>The new stamp of the key's bucket.</returns>
-    public uint Forget(ReadOnlySpan<byte> key) =>
-        buckets.Invalidate(buckets.IndexOf(PrimaryOf(key, routingManager.Current), KeyBucket.Of(key)));
+    public uint Forget(ReadOnlySpan<byte> key) => buckets.Invalidate(BucketOf(key));
 
     /// <summary>Records that a near copy, or an object that was made from it, has saved a request.</summary>
     public void CountHit(in EntryTicket ticket) => buckets.CountHit(ticket.Bucket);
@@ -215,6 +221,8 @@ internal sealed class NearCopies(
         var bucket = buckets.IndexOf(primary, KeyBucket.Of(key));
         return new EntryTicket(primary, bucket, generation, buckets.StampOf(bucket), Volatile.Read(ref _clears));
     }
+
+    private int BucketOf(ReadOnlySpan<byte> key) => buckets.IndexOf(PrimaryOf(key, routingManager.Current), KeyBucket.Of(key));
 
     /// <summary>A single node need not compute the slot.</summary>
     private static ushort PrimaryOf(ReadOnlySpan<byte> key, RoutingSnapshot routing) =>

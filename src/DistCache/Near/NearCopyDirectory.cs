@@ -65,16 +65,13 @@ internal sealed class NearCopyDirectory(
     /// <summary>Ends the registrations of members that are gone, so that no write has to.</summary>
     public void FollowMembers()
     {
-        var view = _routingManager.Current.View;
+        var routing = _routingManager.Current;
         GrantedLease[] orphans;
         lock (_lock)
         {
             orphans =
             [
-                .. _holders
-                    .OfType<Holder>()
-                    .Where(holder => !DepartedMembers.IsPresent(holder.Identity, view))
-                    .Select(static holder => holder.Lease),
+                .. _holders.OfType<Holder>().Where(holder => !routing.IsLive(holder.Identity)).Select(static holder => holder.Lease),
             ];
         }
 
@@ -293,7 +290,7 @@ internal sealed class NearCopyDirectory(
         !holder.Lease.IsOver(now)
         || (
             _time.GetElapsedTime(holder.Lease.RegisteredUntil, now) < _timeouts.DropsAfterLease
-            && DepartedMembers.IsPresent(holder.Identity, _routingManager.Current.View)
+            && _routingManager.Current.IsLive(holder.Identity)
         );
 
     private static long BitOf(int number) => 1L << (number % MarkBits);

@@ -101,8 +101,7 @@ internal sealed class NearCopyRecall(
         {
             Senders.Record(from, request.Skipped);
             from = request.Skipped;
-            agreement.Record(from, request.Number, request.SlotMapHash);
-            stamps.InterruptAll();
+            Record(from, request.Number, request.SlotMapHash);
         }
 
         var announcement = CurrentAnnouncement();
@@ -125,6 +124,15 @@ internal sealed class NearCopyRecall(
         Senders.Record(connected, client);
         var own = CurrentAnnouncement().Request;
         return new RecallReply(own.Number, own.SlotMapHash);
+    }
+
+    /// <summary>The members whose arbiter this node is may miss the announcement.</summary>
+    private void Record(NodeIdentity member, ulong number, ulong slotMapHash)
+    {
+        if (agreement.Record(member, number, slotMapHash))
+        {
+            stamps.InterruptAll();
+        }
     }
 
     private Announcement CurrentAnnouncement()
@@ -171,12 +179,10 @@ internal sealed class NearCopyRecall(
     private async Task EndAsync(TaskCompletionSource done, Member[] others, RecallRequest request, Func<bool> isNeeded)
     {
         var answers = Array.ConvertAll(others, member => TellAsync(member, request, isNeeded));
-        var leasesEnded = Task.Delay(_timeouts.LeaseAtPrimary, _time);
-        if (request.Number == 0 && _timeouts.AllowsRegistrations)
-        {
-            leasesEnded = Task.WhenAll(leasesEnded, InterruptSilentAsync(others, answers));
-        }
-
+        var leasesEnded =
+            request.Number == 0
+                ? Task.WhenAll(Task.Delay(_timeouts.LeaseAtPrimary, _time), InterruptSilentAsync(others, answers))
+                : WaitForSpellsAsync(others, answers);
         await Task.WhenAny(Task.WhenAll(answers), leasesEnded).ConfigureAwait(false);
         done.SetResult();
     }
@@ -186,15 +192,40 @@ internal sealed class NearCopyRecall(
     {
         await Task.Delay(_timeouts.HolderReply, _time).ConfigureAwait(false);
         var routing = _routingManager.Current;
-        var silent = members.Where(
-            (member, index) => !answers[index].IsCompleted && _peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Registrations) != false
-        );
+        var silent = SilentHolders(members, answers);
         await Task.WhenAll(silent.Select(member => interruptions.InterruptAsync(member, Arbiters.Of(member.Record.Identity, routing))))
             .ConfigureAwait(false);
     }
 
-    /// <summary>Repeats the message until the member has answered.</summary>
-    private async Task TellAsync(Member member, RecallRequest request, Func<bool> isNeeded)
+    /// <summary>Waits for the leases of silent members, and for their spells, which end a lease after their first arbiter's answer.</summary>
+    private async Task WaitForSpellsAsync(Member[] members, Task<long>[] answers)
+    {
+        var startedAt = _time.GetTimestamp();
+        await Task.Delay(_timeouts.LeaseAtPrimary, _time).ConfigureAwait(false);
+        var routing = _routingManager.Current;
+        if (SilentHolders(members, answers).Max(member => Arbiters.Of(member.Record.Identity, routing).Min(HeardAt)) is { } last)
+        {
+            await _time.DelayUntilAsync(_time.After(last, _timeouts.OwnerLeaseAtArbiter)).ConfigureAwait(false);
+        }
+
+        long? HeardAt(Member arbiter) =>
+            routing.IsSelf(arbiter)
+                ? startedAt
+                : answers
+                    .Where((answer, index) => answer.IsCompletedSuccessfully && members[index].Name == arbiter.Name)
+                    .FirstOrDefault()
+                    ?.Result;
+    }
+
+    private IEnumerable<Member> SilentHolders(Member[] members, Task[] answers) =>
+        members.Where(
+            (member, index) =>
+                !answers[index].IsCompleted
+                && (_peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Registrations) ?? _timeouts.AllowsRegistrations)
+        );
+
+    /// <summary>Repeats the message until the member has answered, and returns the timestamp of the end.</summary>
+    private async Task<long> TellAsync(Member member, RecallRequest request, Func<bool> isNeeded)
     {
         do
         {
@@ -204,15 +235,17 @@ internal sealed class NearCopyRecall(
             )
             {
                 case RecallReply reply:
-                    agreement.Record(member.Record.Identity, reply.Number, reply.SlotMapHash);
-                    return;
+                    Record(member.Record.Identity, reply.Number, reply.SlotMapHash);
+                    return _time.GetTimestamp();
                 case PeerFault { Kind: FaultKind.Unsupported }:
-                    return;
+                    return _time.GetTimestamp();
             }
 
             // An immediate fault does not prove that the member has dropped its near copies, so wait and try again.
             await rest.ConfigureAwait(false);
         } while (isNeeded() && _routingManager.Current.LiveMembers.Any(other => other.Record.Identity == member.Record.Identity));
+
+        return _time.GetTimestamp();
     }
 
     /// <param name="Epoch">Each routing epoch has an announcement of its own.</param>

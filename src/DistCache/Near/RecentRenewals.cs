@@ -23,20 +23,23 @@ internal sealed class RecentRenewals(TimeProvider time)
     private readonly Renewed?[] _cells = new Renewed?[Cells];
 
     /// <summary>Records the primary's answer to a read that began at the timestamp <paramref name="askedAt"/>.</summary>
-    public void Note(ReadRequest read, ReadReply hit, long askedAt)
+    public void Note(ReadRequest read, ReadReply hit, uint bucketStamp, long askedAt)
     {
         if (read is { Renew: true, WithValue: true } && hit.Remaining.Window >= ShortestWindow)
         {
-            var (hash, at) = (Hash.Compute(read.Key.Span), (time.GetUtcNow() - time.GetElapsedTime(askedAt)).ToUnixTimeMilliseconds());
+            var (hash, at) = (
+                Hash.Compute(read.Key.Span) + bucketStamp,
+                (time.GetUtcNow() - time.GetElapsedTime(askedAt)).ToUnixTimeMilliseconds()
+            );
             var info = new EntryInfo(hit.Version, hit.Remaining.ToExpiration(at), at, EntryFlags.None);
             Volatile.Write(ref _cells[hash % Cells], new Renewed(hash, info, askedAt));
         }
     }
 
-    /// <summary>The entry as a get has just left it; null if there was no such get.</summary>
-    public EntryInfo? Find(ReadOnlySpan<byte> key)
+    /// <summary>The entry as a get has just left it; null if there was no such get, or this node knows of a write since.</summary>
+    public EntryInfo? Find(ReadOnlySpan<byte> key, uint bucketStamp)
     {
-        var hash = Hash.Compute(key);
+        var hash = Hash.Compute(key) + bucketStamp;
         return Volatile.Read(ref _cells[hash % Cells]) is { } renewed && renewed.Key == hash && time.GetElapsedTime(renewed.At) < Memory
             ? renewed.Info
             : null;

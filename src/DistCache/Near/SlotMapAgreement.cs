@@ -19,7 +19,8 @@ internal sealed class SlotMapAgreement(PeerClient peerClient)
     /// <summary>All live servers have announced this slot map, and all of them understand leases.</summary>
     public bool AllowsLeases(RoutingSnapshot routing) => IsAgreed(routing) && peerClient.AllUnderstand(PeerFeatures.NearCopies, routing);
 
-    public void Record(NodeIdentity member, ulong number, ulong slotMapHash)
+    /// <summary>False for an announcement that is repeated or late.</summary>
+    public bool Record(NodeIdentity member, ulong number, ulong slotMapHash)
     {
         lock (_lock)
         {
@@ -28,7 +29,10 @@ internal sealed class SlotMapAgreement(PeerClient peerClient)
             {
                 _announced[member] = (number, slotMapHash);
                 _agreed = null;
+                return true;
             }
+
+            return false;
         }
     }
 

@@ -140,6 +140,9 @@ internal sealed class RoutingSnapshot
     /// </summary>
     public bool IsAlone { get; }
 
+    /// <summary>Whether exactly this incarnation is a live server or client.</summary>
+    public bool IsLive(NodeIdentity identity) => View.Find(identity.Name) is { IsLive: true } member && member.Record.Identity == identity;
+
     /// <summary>Whether the slot map has this node with exactly this incarnation.</summary>
     public bool Knows(NodeIdentity identity) =>
         SlotMap.IndexOf(identity.Name) is >= 0 and var index && Owners[index].Record.Identity == identity;

@@ -1,7 +1,6 @@
 using DistCache.Locks;
 using DistCache.Near;
 using DistCache.Protocol;
-using DistCache.Replication;
 using DistCache.Routing;
 using DistCache.Simulation.Replication;
 using DistCache.Storage;

@@ -139,6 +139,20 @@ public sealed class RegistrationScenarios
     }
 
     [Test]
+    public void ChangeOfTheMembers_WithoutANewSlotMap_InterruptsNoOtherClient()
+    {
+        using var cluster = new CacheCluster(nodes: 4, hasNearCopies: true, clients: 2).Form();
+        Array.ForEach(Keys, key => cluster.Set(cluster.Nodes[0], key, 1));
+        Array.ForEach(Keys, key => cluster.Warm(cluster.Nodes[^1], key));
+        var interruptions = Count<InterruptRequest>(cluster);
+
+        cluster.Nodes[^2].Leave();
+        cluster.Simulation.Run(TimeSpan.FromSeconds(2));
+
+        Assert.That(interruptions(), Is.Zero);
+    }
+
+    [Test]
     public void BusyHolder_WhoseArbiterIsPaused_GoesOnUsingItsNearCopies()
     {
         using var cluster = Create(out var key, out _, out var holder);

@@ -2,7 +2,6 @@ using System.Text;
 using DistCache.Entries;
 using DistCache.Near;
 using DistCache.Protocol;
-using DistCache.Replication;
 using DistCache.Routing;
 using DistCache.Simulation.Membership;
 using static DistCache.Simulation.Replication.CacheCluster;

@@ -125,6 +125,35 @@ public sealed class MessageScenarios
     }
 
     [Test]
+    public void Missed_OnANodeThatTakesNoRequestsForMessages_IsCalledInTime([Values(1, 3)] int publisher)
+    {
+        using var cluster = new CacheCluster(5).Form();
+        var missed = Listen(cluster, cluster.Nodes[0], watches: false);
+        cluster.Simulation.Run(Enrolment);
+        CacheCluster.CacheOf(cluster.Nodes[0]).Intercept = static request =>
+            request is EnvelopesRequest or LossNoticeRequest ? PeerFault.TimedOut : null;
+
+        Publish(cluster, cluster.Nodes[publisher], 1);
+        cluster.Simulation.Run(HeardWithin);
+
+        Assert.That(missed, Has.Count.EqualTo(1));
+    }
+
+    [Test]
+    public void Missed_WhileTheLinkBetweenTwoOtherMembersIsCut_IsSoonCalledNoMore()
+    {
+        using var cluster = new CacheCluster(5).Form();
+        var missed = Listen(cluster, cluster.Nodes[0], watches: false);
+        cluster.Simulation.Run(Enrolment);
+        cluster.Members.Cut([cluster.Nodes[2]], [cluster.Nodes[3]]);
+        cluster.Simulation.Run(2 * HeardWithin);
+
+        missed.Clear();
+        cluster.Simulation.Run(10 * HeardWithin);
+        Assert.That(missed, Is.Empty);
+    }
+
+    [Test]
     public void Members_WithoutASubscriber_SendNothing()
     {
         using var cluster = new CacheCluster(3).Form();

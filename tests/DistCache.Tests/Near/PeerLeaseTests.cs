@@ -14,9 +14,9 @@ internal sealed class PeerLeaseTests
         var generations = 0U;
         var lease = new PeerLease(default, () => ++generations, longestLife: 1_000);
         var reply = new LeaseReply(Holder: 1, Session: 1, Drops: 0, Milliseconds: 100);
-        lease.Take(reply with { ReplicaSession = 1 }, renewAt: 50, end: 100, now: 0);
+        lease.Take(reply with { ReplicaSession = 1 }, renewAt: 50, end: 100, registration: null, now: 0);
 
-        lease.Take(reply with { ReplicaSession = replicaSession }, renewAt: 100, end: 150, now: 50);
+        lease.Take(reply with { ReplicaSession = replicaSession }, renewAt: 100, end: 150, registration: null, now: 50);
 
         Assert.That(lease.At(60)!.Generation, Is.EqualTo(expected));
     }

@@ -151,7 +151,7 @@ internal sealed class EntryReader(
         {
             nearCopies.CountHit(ticket);
         }
-        else if (nearCopies.Renewals?.Find(key) is { } renewed && !_isForPrimary(renewed, _time.GetUtcNow().ToUnixTimeMilliseconds()))
+        else if (nearCopies.FindRenewal(key) is { } renewed && !_isForPrimary(renewed, _time.GetUtcNow().ToUnixTimeMilliseconds()))
         {
             info = renewed;
         }

@@ -31,7 +31,7 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
     {
         if (Array.Exists(arbiters, context.Routing.Current.IsSelf))
         {
-            return _time.DelayUntilAsync(_time.After(stamps.Interrupt(holder.Name) ?? _timeouts.OwnerLeaseAtArbiter));
+            return _time.DelayUntilAsync(_time.After(stamps.Interrupt(holder.Name)));
         }
 
         var interruption = new Interruption(holder.Record.Identity, [.. arbiters, holder]);
@@ -55,8 +55,7 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
             ownLease.Interrupt();
         }
 
-        var left = stamps.Interrupt(request.Holder);
-        return new(new InterruptReply(left is { } known ? (int)Math.Ceiling(known.TotalMilliseconds) : int.MaxValue));
+        return new(new InterruptReply((int)Math.Ceiling(stamps.Interrupt(request.Holder).TotalMilliseconds)));
     }
 
     private async Task DeliverAsync(Interruption interruption)
@@ -75,10 +74,10 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
             await _time.DelayUntilAsync(Math.Min(deadline, _time.After(sentAt, _timeouts.RecallRetry))).ConfigureAwait(false);
 
             // Neither does silence while this node is paused or overloaded: its requests may not have left.
-            var wasLate = _timeouts.IsLate(_time.GetElapsedTime(deadline));
+            var wasLate = _timeouts.IsLate(_time.GetElapsedTime(deadline)) && _time.GetElapsedTime(startedAt, sentAt) < _timeouts.Operation;
             if ((wasLate || context.PeerClient.Overload.AllowsAnotherAttempt(startedAt, sentAt)) && IsNeeded(interruption, startedAt))
             {
-                deadline = _time.After(_timeouts.PrimaryReply);
+                deadline = _time.After(_timeouts.OwnerLeaseAtArbiter);
             }
         }
 
@@ -111,7 +110,7 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
     private bool IsNeeded(Interruption interruption, long startedAt) =>
         !context.Tasks.Stopping.IsCancellationRequested
         && _time.GetElapsedTime(startedAt) < Timeouts.RegistrationAtPrimary
-        && context.Routing.Current.Others.Any(member => member.Record.Identity == interruption.Holder);
+        && context.Routing.Current.IsLive(interruption.Holder);
 
     private Task AskAllAsync(Interruption interruption, TimeSpan timeout, Member? relay)
     {
@@ -126,9 +125,7 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
             if (await context.PeerClient.SendAsync(member.Address, request, timeout, default).ConfigureAwait(false) is InterruptReply reply)
             {
                 interruption.HasArrived = true;
-
-                // This node registers no holder whose lease is longer than its own.
-                var left = TimeSpan.FromMilliseconds(Math.Min(reply.Milliseconds, _timeouts.OwnerLeaseAtArbiter.TotalMilliseconds));
+                var left = TimeSpan.FromMilliseconds(reply.Milliseconds);
                 await _time.DelayUntilAsync(_time.After(left)).ConfigureAwait(false);
                 interruption.TrySetResult();
             }

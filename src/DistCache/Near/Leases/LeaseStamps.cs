@@ -25,8 +25,7 @@ internal sealed class LeaseStamps(NodeContext context, SlotMapAgreement agreemen
         lock (_lock)
         {
             var routing = context.Routing.Current;
-            var isMember = routing.View.Find(to.Name) is { IsLive: true } member && member.Record.Identity == to;
-            if (!isMember || hash != routing.SlotMap.Hash || !agreement.AllowsLeases(routing))
+            if (!routing.IsLive(to) || hash != routing.SlotMap.Hash || !agreement.AllowsLeases(routing))
             {
                 _holders.GetValueOrDefault(to.Name)?.Epoch = null;
                 return lease;
@@ -47,14 +46,15 @@ internal sealed class LeaseStamps(NodeContext context, SlotMapAgreement agreemen
         }
     }
 
-    /// <summary>Returns how long the member's spell can still last; null if only an earlier process could know.</summary>
-    public TimeSpan? Interrupt(NodeName member)
+    /// <summary>Returns how long the member's spell can still last.</summary>
+    public TimeSpan Interrupt(NodeName member)
     {
         lock (_lock)
         {
             if (!_holders.TryGetValue(member, out var holder))
             {
-                return null;
+                // An earlier process may just have granted a whole lease.
+                return context.Replication.Timeouts.OwnerLeaseAtArbiter;
             }
 
             holder.Epoch = null;

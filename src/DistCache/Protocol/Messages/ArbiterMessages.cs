@@ -42,5 +42,5 @@ internal sealed record InterruptRequest(NodeName Holder, NodeName Addressee) : P
 }
 
 /// <summary>Confirms an interruption.</summary>
-/// <param name="Milliseconds">How long the holder may still use its registrations; <see cref="int.MaxValue"/> for a whole lease.</param>
+/// <param name="Milliseconds">How long the holder may still use its registrations.</param>
 internal sealed record InterruptReply(int Milliseconds) : PeerReply;

@@ -62,15 +62,20 @@ internal sealed record LastNumbersReply(NodeIdentity Sender, long Published, lon
 {
     /// <summary>The member has accepted <see cref="LastNumbersRequest.Enrols"/>.</summary>
     public bool HasEnrolled { get; init; }
+
+    /// <summary>The member has passed a notice to its predecessor, which has not acknowledged it.</summary>
+    public bool HoldsNotice { get; init; }
 }
 
 /// <summary>Tells enrolled members that they may have lost something. The reply is an <see cref="Ack"/>.</summary>
 /// <param name="Sender">The member from which the notice began.</param>
 /// <param name="Published">The sender's published messages up to this number should have arrived.</param>
 /// <param name="Changed">The same for its <see cref="KeysChangedRequest"/>.</param>
-/// <param name="IsMemberSilent">A member does not answer the sender, so anything from that member may be lost.</param>
-internal sealed record LossNoticeRequest(NodeIdentity Sender, long Published, long Changed, bool IsMemberSilent) : PeerRequest
+internal sealed record LossNoticeRequest(NodeIdentity Sender, long Published, long Changed) : PeerRequest
 {
+    /// <summary>A member that does not answer the sender, so that anything from that member may be lost.</summary>
+    public NodeIdentity? Silent { get; init; }
+
     /// <summary>The members for which the notice is meant.</summary>
     public IReadOnlyList<NodeName> Receivers { get; init; } = [];
 

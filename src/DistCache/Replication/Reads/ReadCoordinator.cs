@@ -243,7 +243,7 @@ internal sealed class ReadCoordinator(
         )
         {
             replicaReads.NoteHitAtPrimary(read.Request.Key.Span, hit.Version);
-            nearCopies.Renewals?.Note(read.Request, hit, read.StartedAt);
+            nearCopies.NoteRenewal(read.Request, hit, read.StartedAt);
             nearCopies.Keep(read.Ticket, read.Request.Key.Span, hit.Version, hit.Remaining, hit.Value);
         }
 

@@ -86,9 +86,9 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
 
         hints.HaveCompared(upTo, except: differing);
         lagging.HaveCompared(upTo, except: differing);
-        await ConfirmAsync(upTo, own, routing, isNobodyMissing).ConfigureAwait(false);
+        var isConfirmed = await ConfirmAsync(upTo, own, routing, isNobodyMissing).ConfigureAwait(false);
         var hasOfferedAll = differing.Count == 0 && upTo >= _unchanged.Since;
-        _roundsToSkip = hasOfferedAll ? (routing.Owners.Length - 1) / OwnersPerSkippedRound : 0;
+        _roundsToSkip = hasOfferedAll && (isConfirmed || !isNobodyMissing) ? (routing.Owners.Length - 1) / OwnersPerSkippedRound : 0;
     }
 
     private bool TrySkipRound(RoutingSnapshot routing)
@@ -114,7 +114,8 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
     /// it may start again with a partitioned group: otherwise nothing would be confirmed for <c>TombstoneLifetime</c> after each
     /// scale-down.
     /// </summary>
-    private async ValueTask ConfirmAsync(ulong upTo, SlotSet slots, RoutingSnapshot routing, bool isNobodyMissing)
+    /// <returns>Whether all slots are confirmed.</returns>
+    private async ValueTask<bool> ConfirmAsync(ulong upTo, SlotSet slots, RoutingSnapshot routing, bool isNobodyMissing)
     {
         var ownCount = slots.Count;
         foreach (var member in routing.OtherServers)
@@ -124,7 +125,7 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
                 || holdings.SlotMapHash != routing.SlotMap.Hash
             )
             {
-                return;
+                return false;
             }
 
             var strays = holdings.Held.Copy();
@@ -145,7 +146,7 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
             || context.Routing.Current.LiveServers.Any(IsNew)
         )
         {
-            return;
+            return false;
         }
 
         foreach (var slot in slots)
@@ -162,6 +163,8 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
 
             context.Store.Confirm(slot, watermark);
         }
+
+        return slots.Count == ownCount;
 
         bool IsNew(Member member) => !routing.LiveServers.Any(asked => asked.Record.Identity == member.Record.Identity);
     }

@@ -185,6 +185,12 @@ internal sealed class ServerStream
         var message = MessageCodec.Read(head, ref reader);
         if (message is PeerRequest request)
         {
+            // Renewals come all the time, and an arbiter needs no thread pool.
+            if (request is not OwnerLeaseRequest)
+            {
+                SocketPoller.NoteRequest();
+            }
+
             using var activity = Tracing.BeginAnswer((request as ReadRequest)?.Trace);
             (request as ReadRequest)?.IsInline = _dialler.Channel != PeerChannel.Bulk;
             _ = AnswerAsync(head, request, memory);

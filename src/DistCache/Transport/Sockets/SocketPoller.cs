@@ -38,6 +38,9 @@ internal sealed class SocketPoller : IDisposable
     [ThreadStatic]
     private static bool _hasRested;
 
+    [ThreadStatic]
+    private static bool _hasServed;
+
     private readonly Epoll _epoll;
     private readonly ConcurrentDictionary<int, PolledSocket> _sockets = new();
     private readonly ManualResetEventSlim _hasPoolRun = new(initialState: true, spinCount: 0);
@@ -59,12 +62,18 @@ internal sealed class SocketPoller : IDisposable
     /// <summary>True on the thread of a poller whose present round has not had to wait for the thread pool.</summary>
     public static bool IsInQuickRound => _isPolling && !_hasRested;
 
+    /// <summary>Called for a request that a starved node should not go on answering. Only such a request wakes the pool for a check.</summary>
+    public static void NoteRequest() => _hasServed = true;
+
     /// <summary>Null if the system has no epoll.</summary>
     public static SocketPoller? TryStart() => Epoll.TryCreate() is { } epoll ? new(epoll) : null;
 
     /// <summary>Continues on the thread pool, if this is the thread of a poller.</summary>
-    public static ConfiguredTaskAwaitable LeaveAsync() =>
-        Task.CompletedTask.ConfigureAwait(_isPolling ? ConfigureAwaitOptions.ForceYielding : ConfigureAwaitOptions.None);
+    public static ConfiguredTaskAwaitable LeaveAsync()
+    {
+        NoteRequest();
+        return Task.CompletedTask.ConfigureAwait(_isPolling ? ConfigureAwaitOptions.ForceYielding : ConfigureAwaitOptions.None);
+    }
 
     /// <summary>Begins to report the events of a socket, and returns the id for the other methods.</summary>
     public int Add(Socket socket, PolledSocket receiver)
@@ -126,6 +135,13 @@ internal sealed class SocketPoller : IDisposable
                 // All peers get their answers in the same turn. Otherwise one of them would always have just heard from this node.
                 Dispatch(_epoll.Wait(blocks: false));
             }
+
+            if (_hasServed && _hasPoolRun.IsSet && Environment.TickCount64 - _checkedAt >= CheckIntervalMilliseconds)
+            {
+                BeginCheck();
+            }
+
+            _hasServed = false;
         }
 
         _epoll.Dispose();
@@ -151,7 +167,7 @@ internal sealed class SocketPoller : IDisposable
     private bool RestIfThreadPoolIsStarved()
     {
         var now = Environment.TickCount64;
-        if (_hasPoolRun.IsSet && (now - _checkedAt >= CheckIntervalMilliseconds || now < _starvedUntil))
+        if (_hasPoolRun.IsSet && now < _starvedUntil)
         {
             BeginCheck();
         }

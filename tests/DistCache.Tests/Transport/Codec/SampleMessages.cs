@@ -204,7 +204,12 @@ internal static class SampleMessages
         yield return new AdminRequest(AdminRequest.RemoveEntry) { Argument = "{}"u8.ToArray() };
         yield return new LastNumbersRequest(Identity, Watches: false) { Enrols = true };
         yield return new LastNumbersRequest(Identity, Watches: false) { Withdraws = true };
-        yield return new LossNoticeRequest(Identity, 1L << 40, 1L << 41, IsMemberSilent: true) { Receivers = [Identity.Name], Hops = 256 };
+        yield return new LossNoticeRequest(Identity, 1L << 40, 1L << 41)
+        {
+            Silent = Identity,
+            Receivers = [Identity.Name],
+            Hops = 256,
+        };
         yield return new OwnerLeaseRequest { SlotMapHash = Table };
         yield return new LeaseRequest(Table) { OwnLeaseMilliseconds = 125 };
         yield return new InterruptRequest(Identity.Name, NodeName.Parse("arbiter")) { MayRelay = true };
@@ -284,7 +289,7 @@ internal static class SampleMessages
         yield return new MovesReply(Table, Slot.Count, long.MaxValue, IsReady: true, HasEntries: false, IsAskerReplacement: true);
         yield return new CompareReply(IsOwner: true, [3]) { Fetching = Slots() };
         yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: false) { Complete = Slots() };
-        yield return new LastNumbersReply(Identity, 1, 2) { HasEnrolled = true };
+        yield return new LastNumbersReply(Identity, 1, 2) { HasEnrolled = true, HoldsNotice = true };
         yield return new ArbiterReply(125) { Stamp = ulong.MaxValue };
         yield return new LeaseReply(1, 2, 3, 166) { RegisteredMilliseconds = 120_000 };
         yield return new InterruptReply(int.MaxValue);

@@ -52,34 +52,40 @@ internal static class PublishFormats
         ),
         MessageFormat.Reply<LastNumbersReply>(
             MessageKind.LastNumbersReply,
-            write: (ref writer, reply) => writer.Write(reply.Sender).Write(reply.Published).Write(reply.Changed).Flag(reply.HasEnrolled),
+            write: (ref writer, reply) =>
+            {
+                writer.Write(reply.Sender).Write(reply.Published).Write(reply.Changed);
+                if (reply.HasEnrolled || reply.HoldsNotice)
+                {
+                    writer.Write(reply.HasEnrolled).Flag(reply.HoldsNotice);
+                }
+            },
             read: (ref reader) =>
                 new(Sender: reader.ReadIdentity(), Published: reader.ReadInt64(), Changed: reader.ReadInt64())
                 {
                     HasEnrolled = reader.ReadFlag(),
+                    HoldsNotice = reader.ReadFlag(),
                 }
         ),
         MessageFormat.Request<LossNoticeRequest>(
             MessageKind.LossNotice,
             answeredBy: MessageKind.Ack,
             write: (ref writer, request) =>
-                writer
-                    .Write(request.Sender)
-                    .Write(request.Published)
-                    .Write(request.Changed)
-                    .Write(request.IsMemberSilent)
-                    .List(request.Receivers, (ref writer, name) => writer.Write(name.ToString()))
-                    .Write(request.Hops),
+            {
+                writer.Write(request.Sender).Write(request.Published).Write(request.Changed);
+                writer.List(request.Receivers, (ref writer, name) => writer.Write(name.ToString())).Write(request.Hops);
+                writer.Write(request.Silent.HasValue);
+                if (request.Silent is { } silent)
+                {
+                    writer.Write(silent);
+                }
+            },
             read: (ref reader) =>
-                new(
-                    Sender: reader.ReadIdentity(),
-                    Published: reader.ReadInt64(),
-                    Changed: reader.ReadInt64(),
-                    IsMemberSilent: reader.ReadBoolean()
-                )
+                new(Sender: reader.ReadIdentity(), Published: reader.ReadInt64(), Changed: reader.ReadInt64())
                 {
                     Receivers = reader.ReadList((ref reader) => reader.ReadNodeName()),
                     Hops = reader.ReadInt32(),
+                    Silent = reader.ReadBoolean() ? reader.ReadIdentity() : null,
                 }
         ),
         MessageFormat.Request<EnvelopesRequest>(
