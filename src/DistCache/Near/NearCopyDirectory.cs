@@ -190,8 +190,8 @@ internal sealed class NearCopyDirectory(
             : isLeading ? recall.SkipAsync(routing, routing[routing.SlotMap.Owners(slot)[0]])
             : Task.CompletedTask;
 
-        // A slot stays pending for as long as a member uses another slot map.
-        if ((position == 0 || isLeading) && !isRepair && routing.Import.IsPending(slot))
+        // Even if this node keeps its slot, a former replica that uses another slot map may answer before this node does.
+        if ((position == 0 || isLeading) && !isRepair && !agreement.IsAgreed(routing))
         {
             return Task.WhenAll(dropped, recalled, _lateOwners.UpdateAsync(key, slot, routing));
         }

@@ -53,7 +53,8 @@ internal sealed class SlotMapAgreement(PeerClient peerClient)
         }
     }
 
-    private bool IsAgreed(RoutingSnapshot routing)
+    /// <summary>All live servers have announced this slot map.</summary>
+    public bool IsAgreed(RoutingSnapshot routing)
     {
         if (ReferenceEquals(_agreed, routing))
         {
