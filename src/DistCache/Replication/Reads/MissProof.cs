@@ -28,11 +28,12 @@ internal struct MissProof
 
     public void Add(PeerAddress sender, ReadReply reply, RoutingSnapshot routing)
     {
-        // While the slot map has too few owners, a temporary replica gets each write. Its tombstone records a removal that it took part in.
+        // The tombstone of a temporary replica counts only if the owners are no majority. Otherwise later writes may have left it out.
+        var needsTemporaryReplica = routing.HasTemporaryReplicas && routing.MissingOwners >= routing.SlotMap.OwnerCount;
         _hasCompleteAnswer |= reply.Role switch
         {
             SlotRole.Primary or SlotRole.Replica => reply.Outcome != ReadOutcome.Miss || reply.SlotMapHash == routing.SlotMap.Hash,
-            SlotRole.NonOwner => reply.Outcome == ReadOutcome.Tombstone && routing.HasTemporaryReplicas,
+            SlotRole.NonOwner => reply.Outcome == ReadOutcome.Tombstone && needsTemporaryReplica,
             _ => false,
         };
         if (!_hasCompleteAnswer)
