@@ -130,7 +130,7 @@ internal sealed class HandoffScenarios
         }
 
         // The arbiters' answers then come too late for a lease, but a read's answer comes in time.
-        var late = new Link(TimeSpan.FromMilliseconds(hasLease ? 1 : 300), TimeSpan.FromMilliseconds(hasLease ? 1 : 300));
+        var late = new Link(TimeSpan.FromMilliseconds(hasLease ? 1 : 400), TimeSpan.FromMilliseconds(hasLease ? 1 : 400));
         farm.Simulation.Network[farm[0].Address, farm[1].Address] = farm.Simulation.Network[farm[2].Address, farm[1].Address] = late;
         var (isAnswered, _) = farm.Await([CacheOf(farm[1]).ReadAsync(key)])[0];
 

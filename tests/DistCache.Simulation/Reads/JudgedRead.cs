@@ -103,7 +103,9 @@ internal sealed class JudgedRead
 
     public override string ToString() =>
         $"The reader's owners: {string.Join(' ', _owners.Select(static owner => owner.Name))}. At the start: "
-        + string.Join(", ", _servers.Select(static server => $"{server.Life.Node.Name} {server.Role} {server.Copy}"));
+        + string.Join(", ", _servers.Select(static server => $"{server.Life.Node.Name} {server.Role} {server.Copy}"))
+        + $". At the end, {_cluster.Simulation.Elapsed}: "
+        + string.Join(", ", _owners.Where(static owner => owner.IsRunning).Select(owner => $"{owner.Name} {CacheOf(owner).Held(_key)}"));
 
     private static RoutingSnapshot RoutingOf(SimulatedNode node) => CacheOf(node).Engine.Context.Routing.Current;
 

@@ -47,11 +47,11 @@ public sealed class ScaleScenarios
         var subscriptions = cluster
             .Clients.Select(static node => CacheOf(node).Messages.Subscribe("news", static _ => { }, static () => { }))
             .ToList();
-        cluster.Simulation.Run(Second / 2);
-        var (server, client) = MessagesPerSecond(cluster, 3 * Second);
+        cluster.Simulation.Run(Near.NodeLease.KeptFor + Second);
+        var (server, client) = MessagesPerSecond(cluster, 30 * Second);
         subscriptions.ForEach(static subscription => subscription.Dispose());
         Print($"at rest, each client subscribes: {server:F0} messages/s from a server, {client:F0} from a client");
-        Assert.That(client, Is.LessThan((2 * cluster.Nodes.Count) + 3));
+        Assert.That(client, Is.LessThan(5));
     }
 
     private static void MeasureTagRemoval(CacheCluster cluster)

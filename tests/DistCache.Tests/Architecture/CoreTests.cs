@@ -37,7 +37,8 @@ internal sealed partial class CoreTests
         ("Persistence/Disks/FolderDisk.cs", "is lock"),
         // The protocol of leases calls the unbroken series of one holder's leases a session.
         ("Near/NearCopyDirectory.cs", "session"),
-        ("Near/PeerLease.cs", "session"),
+        ("Near/Leases/HeldLeases.cs", "session"),
+        ("Near/Leases/PeerLease.cs", "session"),
         ("Replication/Leases/ReplicaLeases.cs", "session"),
     ];
 

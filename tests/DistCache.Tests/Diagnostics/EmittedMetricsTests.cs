@@ -111,6 +111,7 @@ internal sealed class EmittedMetricsTests
             await cache.SetAsync($"{i}", [1], NodeRegistration.Forever, token);
             await cache.GetAsync($"{i}", token);
             await cache.GetAsync($"{i}", token);
+            await cache.GetAsync($"{i}", token);
             await Task.Delay(20, token);
         }
 

@@ -11,12 +11,12 @@ internal sealed class NearBucketsTests
     [Test]
     public void NewBucket_WhileOtherCopiesAreDroppedUnread_IsAdmittedAtItsFourthRead_UntilCopiesPayAgain()
     {
-        Assert.That(_buckets.TryAdmit(Others), Is.True);
+        Assert.That(Enumerable.Range(0, 2).Select(_ => _buckets.TryAdmit(Others)), Is.EqualTo([false, true]));
 
         Enumerable.Range(0, Others).ToList().ForEach(_buckets.CountDrop);
         Assert.That(Enumerable.Range(0, 4).Select(_ => _buckets.TryAdmit(Others + 1)), Is.EqualTo([false, false, false, true]));
 
         Enumerable.Range(0, Others).ToList().ForEach(_buckets.CountHit);
-        Assert.That(_buckets.TryAdmit(Others + 2), Is.True);
+        Assert.That(Enumerable.Range(0, 2).Select(_ => _buckets.TryAdmit(Others + 2)), Is.EqualTo([false, true]));
     }
 }
