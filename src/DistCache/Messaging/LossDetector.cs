@@ -24,7 +24,7 @@ namespace DistCache.Messaging;
 /// </summary>
 /// <param name="context">What the classes of the node share.</param>
 /// <param name="absenceProbe">Asks the dead members.</param>
-/// <param name="notifier">Watches this node's successor.</param>
+/// <param name="notifier">Watches this node's successors.</param>
 /// <param name="isWatching">Whether a subscriber on this node watches keys.</param>
 /// <param name="messagesLost">Called when published messages may be missing.</param>
 /// <param name="changesLost">Called when changed keys may be missing.</param>

@@ -11,14 +11,14 @@ namespace DistCache.Messaging;
 /// <list type="number">
 /// <item>If a subscriber does not confirm a message in time, this node repeats its last numbers until the subscriber acknowledges them.
 /// While all is confirmed, it sends nothing.</item>
-/// <item>A publisher that dies or is cut off cannot do that. So this node also reports the silence of its successor in the
+/// <item>A publisher that dies or is cut off cannot do that. So this node also reports the silence of its successors in the
 /// <see cref="MemberRing"/>.</item>
 /// <item>A notice that is not acknowledged at once also travels along that ring, which gets it around a cut link.</item>
 /// </list>
 /// <see cref="LossDetector"/> is the subscriber's side.
 /// </summary>
 /// <param name="context">What the classes of the node share.</param>
-/// <param name="ring">Watches the successor, and passes notices on.</param>
+/// <param name="ring">Watches the successors, and passes notices on.</param>
 /// <param name="sender">Knows which published messages are still on their way.</param>
 /// <param name="feed">Numbers the reports of written keys.</param>
 /// <param name="lastPublished">Returns the number of the last published message.</param>
@@ -89,7 +89,7 @@ internal sealed class LossNotifier(
         return reply with { HasEnrolled = true };
     }
 
-    /// <summary>Subscribers on this node rely on its watch of the successor too.</summary>
+    /// <summary>Subscribers on this node rely on its watch of the successors too.</summary>
     public void FollowOwnSubscribers(bool exist)
     {
         lock (_lock)
@@ -188,11 +188,11 @@ internal sealed class LossNotifier(
 
         // A subscriber that was declared dead may be back.
         ExpectConfirmations();
-        if (await ring.FindSilentAsync().ConfigureAwait(false) is not { } silent)
-        {
-            return;
-        }
+        Array.ForEach(await ring.FindSilentAsync().ConfigureAwait(false), ReportSilence);
+    }
 
+    private void ReportSilence(NodeIdentity silent)
+    {
         (Member Member, Subscriber Subscriber)[] all;
         lock (_lock)
         {
@@ -350,7 +350,7 @@ internal sealed class LossNotifier(
         /// <summary>Null if the member watches no keys.</summary>
         public ReceivedNumbers? Changes { get; set; }
 
-        /// <summary>How often this node's successor was silent.</summary>
+        /// <summary>How often a successor of this node was silent.</summary>
         public long Silences { get; set; }
 
         public long ConfirmedSilences { get; set; }

@@ -6,51 +6,36 @@ using DistCache.Routing;
 namespace DistCache.Messaging;
 
 /// <summary>
-/// The live members in the order of their names, as a ring. Each member watches its successor, so a silent member is noticed at a cost
+/// The live members in the order of their names, as a ring. Each member watches its successors, so a silent member is noticed at a cost
 /// that does not depend on the size of the cluster. Notices travel the other way, over the very links that are watched. So a notice either
 /// reaches a subscriber, or a member between the two finds its successor silent, and sends a notice of its own.
 /// </summary>
 internal sealed class MemberRing(NodeContext context)
 {
+    /// <summary>A single watcher could fail just before it reports a silence.</summary>
+    private const int WatchedSuccessors = 2;
+
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(500);
 
-    private NodeIdentity? _watched;
+    private Member[] _watched = [];
     private int _passing;
     private long _failedUntil = long.MinValue;
 
-    /// <summary>Raised if the successor <see cref="HoldsNotice"/>: this node's connection to it works, but not the opposite one.</summary>
+    /// <summary>Raised if a successor <see cref="HoldsNotice"/>, which may be meant for this node.</summary>
     public event Action? NoticeHeldUp;
 
     /// <summary>Whether a notice has not reached the predecessor since about its last question.</summary>
     public bool HoldsNotice => Volatile.Read(ref _passing) > 0 || context.SystemTime.GetTimestamp() < Volatile.Read(ref _failedUntil);
 
-    /// <summary>Returns the successor if it does not answer, or has crashed since the last call. Calls must not overlap.</summary>
-    public async Task<NodeIdentity?> FindSilentAsync()
+    /// <summary>Returns the successors that do not answer, or have crashed since the last call. Calls must not overlap.</summary>
+    public async Task<NodeIdentity[]> FindSilentAsync()
     {
-        var (routing, previous) = (context.Routing.Current, _watched);
-        var successor = routing.Others.MinBy(member => PlaceOf(member, routing));
-        _watched = successor?.Record.Identity;
-
-        // Other members may learn of the crash later than this node.
-        if (previous is { } watched && HasCrashed(watched))
-        {
-            return watched;
-        }
-
-        if (successor is null)
-        {
-            return null;
-        }
-
-        var request = new LastNumbersRequest(routing.View.Self.Record.Identity, Watches: false);
-        var reply = await context.PeerClient.SendAsync(successor.Address, request, AnswerTimeout, default).ConfigureAwait(false);
-        if (reply is LastNumbersReply { HoldsNotice: true })
-        {
-            NoticeHeldUp?.Invoke();
-        }
-
-        // A node of release 0.1 publishes nothing.
-        return reply is PeerFault { Kind: FaultKind.Unsupported } || (reply as LastNumbersReply)?.Sender == _watched ? null : _watched;
+        // Other members may learn of a crash later than this node.
+        var routing = context.Routing.Current;
+        NodeIdentity[] crashed = [.. _watched.Select(static member => member.Record.Identity).Where(HasCrashed)];
+        _watched = [.. routing.Others.OrderBy(member => PlaceOf(member, routing)).Take(WatchedSuccessors)];
+        var answers = await Task.WhenAll(Array.ConvertAll(_watched, AnswersAsync)).ConfigureAwait(false);
+        return [.. crashed, .. _watched.Where((_, index) => !answers[index]).Select(static member => member.Record.Identity)];
     }
 
     /// <summary>Sends a notice to the predecessor, if it is meant for further members.</summary>
@@ -63,6 +48,19 @@ internal sealed class MemberRing(NodeContext context)
             var predecessor = routing.Others.MaxBy(member => PlaceOf(member, routing))!;
             PassAsync(predecessor, notice with { Receivers = receivers, Hops = notice.Hops - 1 }).Forget();
         }
+    }
+
+    private async Task<bool> AnswersAsync(Member successor)
+    {
+        var request = new LastNumbersRequest(context.Routing.Current.View.Self.Record.Identity, Watches: false);
+        var reply = await context.PeerClient.SendAsync(successor.Address, request, AnswerTimeout, default).ConfigureAwait(false);
+        if (reply is LastNumbersReply { HoldsNotice: true })
+        {
+            NoticeHeldUp?.Invoke();
+        }
+
+        // A node of release 0.1 publishes nothing.
+        return reply is PeerFault { Kind: FaultKind.Unsupported } || (reply as LastNumbersReply)?.Sender == successor.Record.Identity;
     }
 
     private async Task PassAsync(Member predecessor, LossNoticeRequest notice)

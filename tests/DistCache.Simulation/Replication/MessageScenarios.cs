@@ -58,7 +58,7 @@ public sealed class MessageScenarios
     }
 
     [Test]
-    public void Subscribers_AtRest_CostEachMemberOneRequestASecond([Values(3, 12)] int nodes, [Values] bool watches)
+    public void Subscribers_AtRest_CostEachMemberTwoRequestsASecond([Values(3, 12)] int nodes, [Values] bool watches)
     {
         using var cluster = new CacheCluster(nodes).Form();
         var missed = cluster.Nodes.Select(node => Listen(cluster, node, watches)).ToList();
@@ -72,7 +72,7 @@ public sealed class MessageScenarios
         _ = cluster.WriteAsync(cluster.Nodes[0], "k");
         cluster.Simulation.Run(TimeSpan.FromSeconds(10));
 
-        Assert.That(sent, Is.EqualTo(10 * nodes));
+        Assert.That(sent, Is.EqualTo(20 * nodes));
         Assert.That(missed, Is.All.Empty);
     }
 
@@ -103,6 +103,21 @@ public sealed class MessageScenarios
 
         cluster.Simulation.Run(HeardWithin);
         Assert.That(missed, Has.Some.LessThanOrEqualTo(lostAt + HeardWithin), cluster.Simulation.Describe);
+    }
+
+    [Test]
+    public void Missed_WhenThePublisherAndThenItsPredecessorLosePower_IsCalledInTime([Range(0, 900, 100)] int phaseMilliseconds)
+    {
+        using var cluster = new CacheCluster(6, profile: ClusterProfile.Lan).Form();
+        var missed = Listen(cluster, cluster.Nodes[0], watches: false);
+        cluster.Simulation.Run(Enrolment + TimeSpan.FromMilliseconds(phaseMilliseconds));
+
+        cluster.Nodes[4].Crash(isMachineOff: true);
+        cluster.Simulation.Run(0.6 * HeardWithin);
+        cluster.Nodes[3].Crash(isMachineOff: true);
+        cluster.Simulation.Run(0.4 * HeardWithin);
+
+        Assert.That(missed, Is.Not.Empty);
     }
 
     [Test]

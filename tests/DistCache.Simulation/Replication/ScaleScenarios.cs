@@ -34,6 +34,29 @@ public sealed class ScaleScenarios
         cluster.CheckErrors();
     }
 
+    [Test]
+    [Category("Slow")]
+    public void ManyIdleServers_CompareSeldom_ButRepairALoneCopyInTime()
+    {
+        const int Servers = 21;
+        using var cluster = new CacheCluster(Servers, profile: ClusterProfile.Lan).Form();
+        cluster.Simulation.Run(90 * Second);
+        var comparisons = 0;
+        cluster.Members.Network.Sent = (_, message) => comparisons += message is StampedRequest { Request: DigestRequest } ? 1 : 0;
+        cluster.Simulation.Run(90 * Second);
+        Assert.That(comparisons, Is.InRange(1, Servers * (Servers - 1)), "one round instead of three");
+
+        var keys = Enumerable.Range(0, 3).Select(static i => $"lone{i}");
+        foreach (var key in keys)
+        {
+            var owners = cluster.OwnersOf(key, cluster.Nodes[0]);
+            TimeOf(cluster, CacheOf(owners[0]).WriteAsync(key, 1));
+            Assert.That(CacheOf(owners[1]).Store.Forget(System.Text.Encoding.UTF8.GetBytes(key)), Is.True);
+            cluster.Simulation.Run(60 * Second);
+            Assert.That(CacheOf(owners[1]).Held(key)?.Value, Is.EqualTo(1));
+        }
+    }
+
     private static void MeasureRest(CacheCluster cluster)
     {
         var (server, client) = MessagesPerSecond(cluster, 60 * Second);
@@ -51,7 +74,7 @@ public sealed class ScaleScenarios
         var (server, client) = MessagesPerSecond(cluster, 30 * Second);
         subscriptions.ForEach(static subscription => subscription.Dispose());
         Print($"at rest, each client subscribes: {server:F0} messages/s from a server, {client:F0} from a client");
-        Assert.That(client, Is.LessThan(5));
+        Assert.That(client, Is.LessThan(7));
     }
 
     private static void MeasureTagRemoval(CacheCluster cluster)

@@ -42,16 +42,13 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
 
     private Dictionary<NodeIdentity, Dictionary<Slot, ulong>> _agreedClocks = [];
     private NodeIdentity _agreedAs;
-
-    /// <summary>The members and this node's entries at the last round, and the clock when a round first found them so.</summary>
-    private (RoutingSnapshot? Routing, long Digest, ulong Since) _unchanged;
-
-    private int _roundsToSkip;
+    private volatile Standstill? _standstill;
 
     public async Task RunAsync()
     {
         // Nodes that start together must not all compare at the same moment.
         await Task.Delay(Interval / 4 * context.Random.NextDouble(), context.Time, CancellationToken.None).ConfigureAwait(false);
+        context.Tasks.Repeat(nameof(AntiEntropy), Interval / 2, () => NoteChanges());
         await context.Tasks.RepeatAsync(nameof(AntiEntropy), Interval, CompareWithAllAsync).ConfigureAwait(false);
     }
 
@@ -59,9 +56,10 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
     public async Task CompareWithAllAsync()
     {
         stable.Note();
+        var standstill = NoteChanges();
         var isNobodyMissing = IsNobodyMissing;
         var routing = context.Routing.Current;
-        if (routing.SelfIndex < 0 || !routing.Import.IsComplete || TrySkipRound(routing))
+        if (routing.SelfIndex < 0 || !routing.Import.IsComplete || standstill.RoundsToSkip-- > 0)
         {
             return;
         }
@@ -87,19 +85,19 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
         hints.HaveCompared(upTo, except: differing);
         lagging.HaveCompared(upTo, except: differing);
         var isConfirmed = await ConfirmAsync(upTo, own, routing, isNobodyMissing).ConfigureAwait(false);
-        var hasOfferedAll = differing.Count == 0 && upTo >= _unchanged.Since;
-        _roundsToSkip = hasOfferedAll && (isConfirmed || !isNobodyMissing) ? (routing.Owners.Length - 1) / OwnersPerSkippedRound : 0;
+        var hasOfferedAll = differing.Count == 0 && upTo >= standstill.Since;
+        standstill.RoundsToSkip =
+            hasOfferedAll && (isConfirmed || !isNobodyMissing) ? (routing.Owners.Length - 1) / OwnersPerSkippedRound : 0;
     }
 
-    private bool TrySkipRound(RoutingSnapshot routing)
+    /// <summary>Also runs between the rounds, so that the next round may already find the last change old enough.</summary>
+    private Standstill NoteChanges()
     {
+        var (routing, known) = (context.Routing.Current, _standstill);
         var digest = context.Store.HeldSlots().Aggregate(0L, (sum, slot) => unchecked(sum + context.Store.DigestOf(slot)));
-        if (_unchanged.Routing != routing || _unchanged.Digest != digest || lagging.All.Count > 0)
-        {
-            (_unchanged, _roundsToSkip) = ((routing, digest, context.Clock.Current), 0);
-        }
-
-        return _roundsToSkip-- > 0;
+        return known?.Routing == routing && known.Digest == digest && lagging.All.Count == 0
+            ? known
+            : _standstill = new Standstill(routing, digest, context.Clock.Current);
     }
 
     /// <summary>
@@ -236,4 +234,10 @@ internal sealed class AntiEntropy(NodeContext context, SlotSync sync, HintedHand
 
     private Dictionary<Slot, ulong> AgreedWith(Member owner) =>
         _agreedClocks.TryGetValue(owner.Record.Identity, out var agreed) ? agreed : _agreedClocks[owner.Record.Identity] = [];
+
+    /// <summary>The members and this node's entries, which have not changed since the clock showed <paramref name="Since"/>.</summary>
+    private sealed record Standstill(RoutingSnapshot Routing, long Digest, ulong Since)
+    {
+        public int RoundsToSkip { get; set; }
+    }
 }
