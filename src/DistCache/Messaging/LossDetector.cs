@@ -11,8 +11,8 @@ namespace DistCache.Messaging;
 /// <list type="number">
 /// <item>Each member numbers its messages. A message that has not arrived within <c>ArrivalTimeout</c> after this node has learned
 /// its number counts as lost.</item>
-/// <item>At first this node asks each member for its last number every second, and enrols with it. Once all members have enrolled this
-/// node, it relies on their <see cref="LossNotifier"/>. Members of earlier releases enrol nobody.</item>
+/// <item>At first this node asks each member for its last number every second, and enrols with it. Then it relies on that member's
+/// <see cref="LossNotifier"/>. While a member runs an earlier release, this node keeps asking all members.</item>
 /// <item>A member that does not answer, or is a member no more, may have sent something before: that counts as a loss too.</item>
 /// <item>A dead member that may only be cut off can send at any time: that counts as a loss every two seconds. See
 /// <see cref="CutOffMembers"/>.</item>
@@ -279,17 +279,17 @@ internal sealed class LossDetector(
         var hasSelfChanged = enrolment != _enrolment;
         _enrolment = enrolment;
 
-        // A member that has not enrolled this node does not report its successor either.
-        var isRingBroken = routing.Others.Any(member => !SenderOfLocked(member.Record.Identity).HasEnrolled);
+        // A member of an earlier release neither watches its successors nor passes notices on.
+        var isRingBroken = routing.Others.Any(member => context.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.LossNotices) == false);
         List<(Member, Sender)> asked = [];
 
-        // A newcomer takes over the watch of the next member, and needs a moment to begin.
-        var followsNewcomer = routing.LiveMembers is [.., var last] && !SenderOfLocked(last.Record.Identity).IsMember;
+        // A member that has not enrolled this node reports neither its own losses nor the silence of the next member.
+        var isUnwatched = routing.LiveMembers is [.., var last] && !ReportsLocked(last, routing);
         foreach (var member in routing.LiveMembers)
         {
             var sender = SenderOfLocked(member.Record.Identity);
-            var isUrgent = hasSelfChanged || followsNewcomer || !sender.IsMember;
-            if (isUrgent || member.State != MemberState.Alive)
+            var isUrgent = hasSelfChanged || !sender.IsMember || (isUnwatched && sender.RoundsToAsk == 0);
+            if (isUrgent || isUnwatched || !sender.HasEnrolled || member.State != MemberState.Alive)
             {
                 sender.RoundsToAsk = RoundsAfterChange;
             }
@@ -305,12 +305,15 @@ internal sealed class LossDetector(
                 sender.RoundsAsked = isAsked ? sender.RoundsAsked + 1 : 0;
             }
 
-            followsNewcomer = !sender.IsMember;
+            isUnwatched = !ReportsLocked(member, routing);
             (sender.IsMember, sender.RoundsAway) = (true, 0);
         }
 
         return asked;
     }
+
+    private bool ReportsLocked(Member member, RoutingSnapshot routing) =>
+        routing.IsSelf(member) || SenderOfLocked(member.Record.Identity) is { IsMember: true, HasEnrolled: true };
 
     private bool HasOneGoneLocked(HashSet<NodeIdentity> members)
     {

@@ -77,4 +77,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node registers holders of near copies, stamps their leases, and answers an <see cref="InterruptRequest"/>.</summary>
     Registrations = 4_194_304,
+
+    /// <summary>The node enrols subscribers, and passes a <see cref="LossNoticeRequest"/> on.</summary>
+    LossNotices = 8_388_608,
 }

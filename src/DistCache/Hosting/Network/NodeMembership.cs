@@ -92,6 +92,7 @@ internal static class NodeMembership
         | PeerFeatures.TicketUses
         | PeerFeatures.GuardedCommits
         | PeerFeatures.SelectiveTransfers
+        | PeerFeatures.LossNotices
         | (options.Replication.Timeouts.AllowsRegistrations ? PeerFeatures.Registrations : PeerFeatures.None)
         | (options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
         | (options.Cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)
