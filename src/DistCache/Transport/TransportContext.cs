@@ -37,6 +37,9 @@ internal sealed class TransportContext(
     /// <summary>The running dials by their nonces, so that the server can detect a dial from this node itself.</summary>
     public ConcurrentDictionary<Guid, PeerConnector> Dials { get; } = new();
 
+    /// <inheritdoc cref="TransportLimits.SlowRedialsAtOnce"/>
+    public SemaphoreSlim SlowRedials { get; } = new(TransportLimits.SlowRedialsAtOnce);
+
     /// <summary>See <see cref="IPeerTransport.Connected"/>.</summary>
     public Action<IPAddress, bool>? Connected { get; set; }
 

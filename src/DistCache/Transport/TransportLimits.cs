@@ -15,6 +15,12 @@ internal static class TransportLimits
     public static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>
+    /// How many connections a node dials at once whose last handshake was too slow. On a saturated machine, handshakes with all members
+    /// would otherwise keep each other from ever finishing in time. The three connections to one paused peer do not reach this limit.
+    /// </summary>
+    public const int SlowRedialsAtOnce = 4;
+
+    /// <summary>
     /// The client pings a connection that has been idle for this long. That is often enough to keep the connection alive in NATs and
     /// firewalls. Pings are not more frequent because a node has three connections to and three from each peer, and every ping wakes two
     /// processes.

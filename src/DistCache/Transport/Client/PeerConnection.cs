@@ -48,6 +48,9 @@ internal sealed class PeerConnection(
     private uint _lastQueuedId;
     private uint _lastOverdueId;
 
+    /// <summary>The last dial got a TCP connection, and then failed after seconds.</summary>
+    private bool _wasHandshakeSlow;
+
     /// <summary>The peer for which something other than a lean listener has answered, as a proxy for HTTP/2 does.</summary>
     private NodeIdentity? _withoutLean;
 
@@ -257,10 +260,15 @@ internal sealed class PeerConnection(
             return;
         }
 
+        // The time limit of the handshake begins after this wait.
+        using var turn = _wasHandshakeSlow ? await RedialTurn.TakeAsync(context.SlowRedials).ConfigureAwait(false) : null;
         using var connector = new PeerConnector(context, address, channel, TriesLean);
-        var dial = lateRefusal.BeginDial();
+        var (dial, dialledAt) = (lateRefusal.BeginDial(), context.Time.GetTimestamp());
         _dialling = connector;
         var (peer, fault) = await connector.DialAsync().ConfigureAwait(false);
+        turn?.Dispose();
+        _wasHandshakeSlow =
+            peer is null && connector.IsConnected && 2 * context.Time.GetElapsedTime(dialledAt) > TransportLimits.HandshakeTimeout;
         var isOutdated = !lateRefusal.TryEndDial(dial, fault);
         _dialling = null;
         if (peer is null)

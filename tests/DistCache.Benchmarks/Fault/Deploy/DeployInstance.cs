@@ -41,6 +41,9 @@ internal sealed class DeployInstance(IServiceProvider services, DeploySetup setu
     private const int BulkCallsAtOnce = 256;
     private const int BulkBytesAtOnce = 4 << 20;
 
+    /// <summary>A small fill needs few writers. A burst would have all members of a large cluster compile their code at once.</summary>
+    private const int KeysPerWriter = 500;
+
     /// <summary>The fill and the check saturate the machine, so a call may time out.</summary>
     private const int BulkAttempts = 10;
 
@@ -116,7 +119,14 @@ internal sealed class DeployInstance(IServiceProvider services, DeploySetup setu
 
     private async Task<int> FillAsync()
     {
-        ParallelOptions options = new() { MaxDegreeOfParallelism = Math.Clamp(BulkBytesAtOnce / setup.ValueBytes, 1, BulkCallsAtOnce) };
+        ParallelOptions options = new()
+        {
+            MaxDegreeOfParallelism = Math.Clamp(
+                Math.Min(BulkBytesAtOnce / setup.ValueBytes, setup.Keys / KeysPerWriter),
+                1,
+                BulkCallsAtOnce
+            ),
+        };
         await Parallel.ForAsync(0, setup.Keys, options, (i, _) => RetryAsync(number => _entries.WriteAsync(number, version: 0), i));
         return setup.Keys;
     }

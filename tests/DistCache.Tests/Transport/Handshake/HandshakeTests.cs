@@ -103,6 +103,67 @@ internal sealed class HandshakeTests(DataCarrier carrier) : CarrierTest(carrier)
         Assert.That(broken, Is.Zero);
     }
 
+    [Test]
+    public async Task Peers_WhoseHandshakesWereTooSlow_AreDialledAFewAtATime()
+    {
+        var time = new ManualTime();
+        await using var here = TestNode.Create("here", time: time);
+        TcpListener[] listeners =
+        [
+            .. Enumerable.Range(0, TransportLimits.SlowRedialsAtOnce + 1).Select(static _ => new TcpListener(IPAddress.Loopback, 0)),
+        ];
+        List<IDisposable> opened = [.. listeners];
+        try
+        {
+            Array.ForEach(listeners, static listener => listener.Start());
+            var first = Array.ConvertAll(listeners, Ask);
+            foreach (var listener in listeners)
+            {
+                await AcceptAsync(listener);
+            }
+
+            time.Advance(TransportLimits.HandshakeTimeout);
+            await Task.WhenAll(first).WaitAsync(TestNode.Patience);
+            time.Advance(TimeSpan.FromSeconds(1));
+
+            var second = Array.ConvertAll(listeners[..^1], Ask);
+            foreach (var listener in listeners[..^1])
+            {
+                await AcceptAsync(listener);
+            }
+
+            _ = Ask(listeners[^1]);
+            await Task.Delay(TimeSpan.FromMilliseconds(200));
+            Assert.That(listeners[^1].Pending(), Is.False, "The last dial waits for a turn.");
+
+            time.Advance(TransportLimits.HandshakeTimeout);
+            await Task.WhenAll(second).WaitAsync(TestNode.Patience);
+            await AcceptAsync(listeners[^1]);
+        }
+        finally
+        {
+            opened.ForEach(static one => one.Dispose());
+        }
+
+        Task<PeerReply> Ask(TcpListener listener) =>
+            here
+                .Transport.SendAsync(
+                    new("127.0.0.1", ((IPEndPoint)listener.LocalEndpoint).Port),
+                    TestNode.Read("key"),
+                    TimeSpan.FromHours(1),
+                    default
+                )
+                .AsTask();
+
+        // The first byte shows that the dialler knows of its connection.
+        async Task AcceptAsync(TcpListener listener)
+        {
+            var accepted = await listener.AcceptTcpClientAsync().WaitAsync(TestNode.Patience);
+            opened.Add(accepted);
+            await accepted.GetStream().ReadExactlyAsync(new byte[1]).AsTask().WaitAsync(TestNode.Patience);
+        }
+    }
+
     /// <summary>From 50 ms up to a second, less up to a half by chance.</summary>
     [Test]
     public async Task Seed_ThatGoesOnRefusing_IsDialledLessAndLess()
