@@ -30,7 +30,9 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
     /// </summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(30);
 
-    /// <summary>The notices are read for so many rounds after a change of the members or a use of the map. An idle port reads none.</summary>
+    /// <summary>
+    /// The notices are read for so many rounds after a change of the members or a use of the map. An idle port reads none.
+    /// </summary>
     private const int RoundsToLearn = 10;
 
     private readonly IDistCache _ports = node.NoticesWithPrefix(KeySpaces.RedisPort.Text);

@@ -197,7 +197,9 @@ internal sealed class NearCopyRecall(
             .ConfigureAwait(false);
     }
 
-    /// <summary>Waits for the leases of silent members, and for their spells, which end a lease after their first arbiter's answer.</summary>
+    /// <summary>
+    /// Waits for the leases of silent members, and for their spells, which end a lease after their first arbiter's answer.
+    /// </summary>
     private async Task WaitForSpellsAsync(Member[] members, Task<long>[] answers)
     {
         var startedAt = _time.GetTimestamp();

@@ -25,7 +25,9 @@ internal sealed record ArbiterReply(int Milliseconds) : PeerReply
 {
     public static readonly ArbiterReply Refused = new(0);
 
-    /// <summary>Not 0 if the lease also covers registrations. A stamp that differs from the previous stamp ends all registrations.</summary>
+    /// <summary>
+    /// Not 0 if the lease also covers registrations. A stamp that differs from the previous stamp ends all registrations.
+    /// </summary>
     public ulong Stamp { get; init; }
 }
 

@@ -62,7 +62,9 @@ internal sealed class SocketPoller : IDisposable
     /// <summary>True on the thread of a poller whose present round has not had to wait for the thread pool.</summary>
     public static bool IsInQuickRound => _isPolling && !_hasRested;
 
-    /// <summary>Called for a request that a starved node should not go on answering. Only such a request wakes the pool for a check.</summary>
+    /// <summary>
+    /// Called for a request that a starved node should not go on answering. Only such a request wakes the pool for a check.
+    /// </summary>
     public static void NoteRequest() => _hasServed = true;
 
     /// <summary>Null if the system has no epoll.</summary>
