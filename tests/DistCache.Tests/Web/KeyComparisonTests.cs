@@ -81,7 +81,7 @@ internal sealed class KeyComparisonTests
         ];
         await Wait.UntilAsync(() => all.All(static services => services.View().Members.Length == 3));
 
-        // Each node announces itself once more. A wrong announcement then shows that the earlier ones have been handled.
+        // Each node asks, and all answer it once more. A wrong announcement then shows that the earlier ones have been handled.
         var asking = new KeyAnnouncement("asking", Guid.Empty, 0, 0, UsesStoredRing: false, WantsAnswers: true);
         ConcurrentDictionary<(IServiceProvider, string), bool> heard = [];
         foreach (var services in all)
@@ -89,14 +89,20 @@ internal sealed class KeyComparisonTests
             ClusterOf(services)
                 .Subscribe(
                     KeyComparison.Channel,
-                    message => heard[(services, KeyAnnouncement.Read(message.Span)?.NodeName ?? "")] = true,
+                    message =>
+                        heard[(services, KeyAnnouncement.Read(message.Span) is { WantsAnswers: false } answer ? answer.NodeName : "")] =
+                            true,
                     () => { }
                 );
         }
 
         await ClusterOf(all[0]).PublishAsync(KeyComparison.Channel, new byte[] { 1, 2, 3 });
-        await ClusterOf(all[0]).PublishAsync(KeyComparison.Channel, asking.ToBytes());
-        await Wait.UntilAsync(() => heard.Count == 3 * 5);
+        foreach (var member in all[0].View().Members)
+        {
+            await ClusterOf(all[0]).PublishAsync(KeyComparison.Channel, (asking with { NodeName = member.NodeName }).ToBytes());
+        }
+
+        await Wait.UntilAsync(() => heard.Count == 3 * 4);
         var last = asking with { NodeName = "last", ApplicationHash = KeyAnnouncement.HashOf("shop"), WantsAnswers = false };
         await ClusterOf(all[0]).PublishAsync(KeyComparison.Channel, last.ToBytes());
         await Wait.UntilAsync(() => all[..2].All(static services => services.Events(670).Length > 0));
