@@ -154,7 +154,9 @@ internal sealed class DashboardPageTests : ClusterTest
         Assert.That(header, Is.EqualTo("pill bad: 1 alive, 1 without an answer"));
     }
 
+    /// <summary>The page shows the calls of this whole process, so no other test may make any.</summary>
     [Test]
+    [NonParallelizable]
     public async Task Dashboard_BehindNginxBelowAPath_AnswersQuestions()
     {
         var builder = WebApplication.CreateBuilder([
@@ -199,7 +201,10 @@ internal sealed class DashboardPageTests : ClusterTest
             {
                 await hybrid.GetOrCreateAsync($"product:1{Markup}", static _ => ValueTask.FromResult(Markup));
                 await sessions.GetAsync($"session:{Guid.NewGuid()}");
-                return await page.Locator("#ratio-chart .curve").CountAsync() == 2 && await page.Locator("#hot button").CountAsync() > 0;
+
+                // A second without calls splits a line into several curves.
+                return await page.Locator("#ratio-chart > :has(.curve)").CountAsync() == 2
+                    && await page.Locator("#hot button").CountAsync() > 0;
             },
             "the page shows two kinds of use and a hot key"
         );
