@@ -152,6 +152,29 @@ public sealed class RegistrationScenarios
         Assert.That(interruptions(), Is.Zero);
     }
 
+    /// <summary>The comparison would send all that the replica has yet to import, on the connection that the writes need.</summary>
+    [Test]
+    public void Replica_ThatStillImports_AsksForNoComparisonUntilItHasFinished()
+    {
+        using var cluster = new CacheCluster(nodes: 3, hasNearCopies: true).Form();
+        var (key, owners) = (Keys[0], cluster.OwnersOf(Keys[0], cluster.Nodes[0]));
+        var (replica, source) = (owners[1], cluster.Nodes.Except(owners).Single());
+        cluster.Set(owners[0], key, 1);
+        CacheOf(source).Intercept = static request => request is SlotInventoryRequest ? PeerFault.TimedOut : null;
+        CacheOf(replica).Engine.Context.Routing.RequireImportFrom(source.Identity.Name);
+        var asked = false;
+        cluster.Members.Network.Sent = (_, message) => asked |= message is StampedRequest { Request: LeaseRequest { WantsReplicas: true } };
+
+        cluster.Warm(replica, key);
+        Assert.That((CacheOf(replica).Engine.Context.Routing.Current.Import.IsComplete, asked), Is.EqualTo((false, false)));
+
+        CacheOf(source).Intercept = null;
+        cluster.Settle();
+        cluster.Simulation.Run(QuietSite.Gap);
+        cluster.Get(replica, key);
+        Assert.That(asked, Is.True);
+    }
+
     [Test]
     public void BusyHolder_WhoseArbiterIsPaused_GoesOnUsingItsNearCopies()
     {

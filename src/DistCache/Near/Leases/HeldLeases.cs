@@ -218,9 +218,11 @@ internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement
         var sentAt = _time.GetTimestamp();
         try
         {
+            // During an import, the primary's comparison would send the missing entries on the data channel, and hold writes up.
+            var wantsReplicas = WantsReplicaReads(routing);
             var request = new LeaseRequest(routing.SlotMap.Hash)
             {
-                WantsReplicas = WantsReplicaReads(routing),
+                WantsReplicas = wantsReplicas && routing.Import.IsComplete,
                 OwnLeaseMilliseconds = spell is null ? 0 : (int)_options.Timeouts.OwnerLease.TotalMilliseconds,
             };
             if (
@@ -235,7 +237,7 @@ internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement
                     reply,
                     sentAt + (_lease / 2),
                     sentAt + (long)(reply.Milliseconds / 1_000.0 * _time.TimestampFrequency),
-                    spell is null ? null : RegistrationOf(request, reply, spell, sentAt),
+                    spell is null ? null : RegistrationOf(reply, wantsReplicas, spell, sentAt),
                     _time.GetTimestamp()
                 );
             }
@@ -246,11 +248,11 @@ internal sealed class HeldLeases(NodeContext context, SlotMapAgreement agreement
         }
     }
 
-    private PeerLease.Registration? RegistrationOf(LeaseRequest request, LeaseReply reply, LeaseSpell spell, long sentAt)
+    private PeerLease.Registration? RegistrationOf(LeaseReply reply, bool wantsReplicas, LeaseSpell spell, long sentAt)
     {
         // The primary trusts a replica only after a comparison, whose result a later request fetches.
         var length = TimeSpan.FromMilliseconds(reply.RegisteredMilliseconds);
-        var renewAt = request.WantsReplicas && reply.ReplicaSession == 0 ? sentAt + (_lease / 2) : _time.After(sentAt, length / 2);
+        var renewAt = wantsReplicas && reply.ReplicaSession == 0 ? sentAt + (_lease / 2) : _time.After(sentAt, length / 2);
         return length > TimeSpan.Zero ? new(spell, sentAt, renewAt, _time.After(sentAt, length)) : null;
     }
 
