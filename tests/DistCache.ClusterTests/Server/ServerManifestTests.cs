@@ -46,10 +46,18 @@ internal sealed class ServerManifestTests : ServerTest
         foreach (var host in Hosts)
         {
             Enter(network, manifest, host);
-            await Wait.UntilAsync(async () => ServerProcess.IsSettled(await RunAsync("status --json"), Hosts.Length));
+            await Wait.UntilAsync(IsSettledAsync, $"the server {host} is healthy and sees all owners");
         }
 
         return servers;
+    }
+
+    /// <summary>The command is the container's health check. It fails while a server with open ports waits for entries to move.</summary>
+    private async Task<bool> IsSettledAsync()
+    {
+        var result = await Start("status --json").WaitForExitAsync();
+        return !result.Errors.Contains(" is not ready. ", StringComparison.Ordinal)
+            && ServerProcess.IsSettled(result.EnsureSuccess().Output, Hosts.Length);
     }
 
     /// <summary>Lets the next commands run as in one of the containers.</summary>
