@@ -89,6 +89,28 @@ public sealed class OverflowScenarios
         run.CheckNothingGoesBack();
     }
 
+    /// <summary>An owner imports the other side's writes and forgets them. Then a former owner on its side offers its copies.</summary>
+    [Test]
+    public void FormerOwner_OfTheSameSideOfAPartition_BringsNoOldValueBack()
+    {
+        using var run = new OverflowingCluster(5);
+        run.Start();
+        run.Replaced.RemoveAll(key => run.Cluster.OwnersOf(key, run[0]) is var owners && (owners[0] != run[4] || owners[1] == run[3]));
+        run.Cluster.Members.Cut(run.Cluster.Nodes.Take(3), run.Cluster.Nodes.Skip(3));
+        run.Run(20);
+        run.Replace();
+        run.Run(1);
+        CacheOf(run[4]).Intercept = static request => request is CompareRequest ? new(FaultKind.Failed, "It is busy.") : null;
+        run.Cluster.Members.Network.Heal();
+        run.Cluster.Settle();
+        run.Replaced.ForEach(key => OverflowingCluster.ForgetAt(run[4], key));
+        Assert.That(run.Replaced.Select(key => CacheOf(run[3]).Held(key)?.Value), Is.All.EqualTo(OverflowingCluster.Old));
+
+        CacheOf(run[4]).Intercept = null;
+
+        run.CheckNothingGoesBack();
+    }
+
     [Test]
     public void Counter_ThatWasRemovedAndForgotten_BeginsAgain([Values(0, 1)] int caller)
     {

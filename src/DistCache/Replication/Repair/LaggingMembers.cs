@@ -41,6 +41,9 @@ internal sealed class LaggingMembers(NodeContext context)
     private readonly HybridClock _clock = context.Clock;
     private readonly Lock _lock = new();
     private volatile LaggingMember[] _members = [];
+
+    /// <summary>The members that were on this node's side of a partition. They are kept until the slots have moved back.</summary>
+    private volatile WriteGap[] _sameSide = [];
     private RoutingSnapshot _followed = context.Routing.Current;
     private ulong _slotsMovedAt = ulong.MaxValue;
     private bool _areSlotsMoving;
@@ -54,9 +57,16 @@ internal sealed class LaggingMembers(NodeContext context)
     /// </summary>
     public ulong SlotsMovedAt => Volatile.Read(ref _slotsMovedAt);
 
+    /// <summary>No former owner has missed a write from before this clock, unless it is among <see cref="All"/>.</summary>
+    public ulong FormerOwnersLagSince => _sameSide is [var earliest, ..] ? Math.Min(earliest.Since, SlotsMovedAt) : SlotsMovedAt;
+
     public void Start() => _routingManager.RoutingChanged += Follow;
 
     public LaggingMember? Find(NodeIdentity identity) => Array.Find(_members, member => member.Identity == identity);
+
+    /// <summary>The clock from which the member has missed the same writes as this node; null if it has not.</summary>
+    public ulong? CutOffTogetherSince(NodeIdentity identity) =>
+        Array.Find(_sameSide, gap => gap.Member == identity) is var gap && gap != default ? gap.Since : null;
 
     /// <summary>Whether this node has forgotten a write that the member may have missed.</summary>
     public bool HasForgottenFor(LaggingMember member) => _store.Forgotten?.Highest >= member.Since;
@@ -87,6 +97,7 @@ internal sealed class LaggingMembers(NodeContext context)
         lock (_lock)
         {
             _areSlotsMoving &= !_routingManager.IsCurrent(routing);
+            _sameSide = _areSlotsMoving ? _sameSide : [];
         }
     }
 
@@ -156,7 +167,7 @@ internal sealed class LaggingMembers(NodeContext context)
         // A node that lags itself cannot judge the copies of others.
         if (report.Gaps.FirstOrDefault(gap => gap.Member == routing.View.Self.Record.Identity) is var own && own != default)
         {
-            NoteOwnGap(source, own, report.Gaps.Count);
+            NoteOwnGap(source, own, report.Gaps);
             return;
         }
 
@@ -180,16 +191,16 @@ internal sealed class LaggingMembers(NodeContext context)
         }
     }
 
-    /// <summary>
-    /// Learns from <paramref name="source"/>, which misses <paramref name="gapCount"/> members, that this node was away too.
-    /// </summary>
-    private void NoteOwnGap(NodeIdentity source, WriteGap own, int gapCount)
+    /// <summary>Learns from the <paramref name="gaps"/> of <paramref name="source"/> that this node was away too.</summary>
+    private void NoteOwnGap(NodeIdentity source, WriteGap own, IReadOnlyList<WriteGap> gaps)
     {
         lock (_lock)
         {
             if (Find(source) is { } known)
             {
-                var isOutnumbered = known.Until == LaggingMember.StillAway && _members.Length > gapCount;
+                var sameSide = _sameSide.Concat(gaps.Where(gap => gap != own && Find(gap.Member) is null));
+                _sameSide = [.. sameSide.OrderBy(static gap => gap.Since).DistinctBy(static gap => gap.Member)];
+                var isOutnumbered = known.Until == LaggingMember.StillAway && _members.Length > gaps.Count;
                 _members = Array.ConvertAll(_members, member =>
                     member with
                     {
@@ -211,6 +222,7 @@ internal sealed class LaggingMembers(NodeContext context)
             {
                 // This node has dropped its entries and rejoined.
                 _members = [];
+                _sameSide = [];
                 CompleteSlots.Clear();
                 Volatile.Write(ref _slotsMovedAt, _clock.Current);
             }

@@ -37,7 +37,7 @@ internal sealed class OutdatedCopies(NodeContext context, LaggingMembers lagging
             return false;
         }
 
-        var upTo = lagging.Find(holder) is { } member ? OutdatedUpTo(member, key) : 0;
+        var upTo = lagging.Find(holder) is { } member ? OutdatedUpTo(member, key) : OutdatedOnSameSideUpTo(holder, key);
         if (!OwnersOf(key).Any(owner => owner.Record.Identity == holder))
         {
             upTo = Math.Max(upTo, OutdatedAtFormerOwnerUpTo(holder.Name, key));
@@ -102,7 +102,7 @@ internal sealed class OutdatedCopies(NodeContext context, LaggingMembers lagging
     /// </summary>
     public IReadOnlyList<PeerAddress> TrustedAmong(IReadOnlyList<PeerAddress> holders, ReadOnlySpan<byte> key)
     {
-        if (OwnForgottenSince(lagging.SlotsMovedAt, key) == 0)
+        if (OwnForgottenSince(lagging.FormerOwnersLagSince, key) == 0)
         {
             return holders;
         }
@@ -110,7 +110,7 @@ internal sealed class OutdatedCopies(NodeContext context, LaggingMembers lagging
         List<Member> trusted = [.. OwnersOf(key)];
         foreach (var server in _routingManager.Current.OtherServers)
         {
-            if (OutdatedAtFormerOwnerUpTo(server.Name, key) == 0)
+            if (OutdatedAtFormerOwnerUpTo(server.Name, key) == 0 && OutdatedOnSameSideUpTo(server.Record.Identity, key) == 0)
             {
                 trusted.Add(server);
             }
@@ -167,12 +167,20 @@ internal sealed class OutdatedCopies(NodeContext context, LaggingMembers lagging
         }
 
         // A cache without eviction drops nothing on suspicion, and a few cut-off nodes must not empty the rest of the cluster. So only
-        // those
-        // copies are judged that this node must have had: the copies in its earlier slots, from before either side missed a write.
+        // those copies are judged that this node must have had: the copies in its earlier slots, from before either side missed a write.
         var slot = Slot.Of(key);
         var mustHaveHad = member.EarlierSlots.Contains(slot) && lagging.CompleteSlots.Current.Contains(slot) && !_store.HasRefusedEntries;
         return mustHaveHad ? Math.Max(1, Math.Min(member.Since, member.MutualSince)) - 1 : 0;
     }
+
+    /// <summary>
+    /// After a partition, this node may import and forget a write of the other side, which a member of its own side still lacks. In a
+    /// complete slot this node has had all entries of that member, so it gives up only what it has evicted itself.
+    /// </summary>
+    private ulong OutdatedOnSameSideUpTo(NodeIdentity holder, ReadOnlySpan<byte> key) =>
+        lagging.CutOffTogetherSince(holder) is { } since && lagging.CompleteSlots.Current.Contains(Slot.Of(key))
+            ? OwnForgottenSince(since, key)
+            : 0;
 
     /// <summary>A former owner has missed only the writes after it lost the slot, however long other slots have been moving.</summary>
     private ulong OutdatedAtFormerOwnerUpTo(NodeName holder, ReadOnlySpan<byte> key) =>

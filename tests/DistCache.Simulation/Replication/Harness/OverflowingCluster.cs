@@ -1,3 +1,4 @@
+using System.Text;
 using DistCache.Replication;
 using static DistCache.Simulation.Replication.CacheCluster;
 
@@ -67,6 +68,15 @@ internal sealed class OverflowingCluster(int nodes, int seed = 1, ReplicationOpt
         {
             Await(some.Select(number => CacheOf(this[0]).WriteAsync(tag + (number % 1_000), 0)));
         }
+    }
+
+    /// <summary>Drops the last trace of one key as a full node does. A flood would make the node forget later versions too.</summary>
+    public static void ForgetAt(SimulatedNode node, string key)
+    {
+        var (store, bytes) = (CacheOf(node).Engine.Context.Store, Encoding.UTF8.GetBytes(key));
+        var version = store.VersionOf(bytes);
+        store.Forgotten!.Add(bytes, version.Clock);
+        Assert.That(store.Forget(bytes, version), Is.True);
     }
 
     public void Run(double seconds) => Cluster.Simulation.Run(TimeSpan.FromSeconds(seconds));
