@@ -11,9 +11,6 @@ namespace DistCache.Benchmarks.Fault.Deploy;
 internal sealed class CrowdNumbers(DeploySetup setup, DeployPlatform platform)
 {
     private const int Readers = 3;
-    private const double HighestLoad = 0.8;
-
-    private static readonly TimeSpan LoadSample = TimeSpan.FromSeconds(1);
 
     private static readonly DeployOrder StartReads = new(DeployStep.StartCalls, GetsPerSecond: 2);
 
@@ -53,34 +50,9 @@ internal sealed class CrowdNumbers(DeploySetup setup, DeployPlatform platform)
     private async Task StartAsync(int nodes)
     {
         var clock = Stopwatch.StartNew();
-        while (platform.Running.Length < nodes)
-        {
-            await platform.Start().WaitUntilAsync(new(DeployStep.IsReady));
-            await WaitForIdleCoresAsync();
-        }
-
-        await platform.SettleAsync();
+        await platform.GrowSlowlyAsync(nodes);
         Report($"Start: {nodes} nodes are ready and safe after {clock.Elapsed.TotalSeconds:F1} s");
         await platform.Running[0].AskAsync<int>(new(DeployStep.Fill));
-    }
-
-    /// <summary>A join costs every member some work, and all members share this machine. Without this wait they starve each other.</summary>
-    private async Task WaitForIdleCoresAsync()
-    {
-        var (before, clock) = (await ReadCpuSecondsAsync(), Stopwatch.StartNew());
-        await Wait.UntilAsync(
-            async () =>
-            {
-                await Task.Delay(LoadSample);
-                var now = await ReadCpuSecondsAsync();
-                var load = (now - before) / clock.Elapsed.TotalSeconds / Environment.ProcessorCount;
-                (before, clock) = (now, Stopwatch.StartNew());
-                return load < HighestLoad;
-            },
-            $"{platform.Running.Length} instances leave the machine time for another"
-        );
-
-        async Task<double> ReadCpuSecondsAsync() => (await ReadFootprintsAsync()).Sum(static node => node.Usage.CpuSeconds);
     }
 
     private async Task MeasureRestAsync(TimeSpan settleTime, TimeSpan measuredTime)
@@ -140,7 +112,7 @@ internal sealed class CrowdNumbers(DeploySetup setup, DeployPlatform platform)
             }
 
             stops.Add(StopAsync(old, setup.Grace));
-            await WaitForIdleCoresAsync();
+            await platform.WaitForIdleCoresAsync();
             Console.Error.WriteLine($"Replaced {stops.Count} of {replaced} instances after {clock.Elapsed.TotalSeconds:F0} s.");
         }
 

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
+using DistCache.Benchmarks.Peers.Everyday;
 using DistCache.Benchmarks.Peers.Farm;
 
 namespace DistCache.Benchmarks.Fault.Deploy;
@@ -21,6 +22,10 @@ internal sealed record Pod(string Name, ChildProcess Process, DelayRelay? Relay,
 /// <summary>Starts and stops instances as Kubernetes does. Each instance has a new name and a new address.</summary>
 internal sealed class DeployPlatform(DeploySetup setup) : IAsyncDisposable
 {
+    private const double HighestLoad = 0.8;
+
+    private static readonly TimeSpan LoadSample = TimeSpan.FromSeconds(1);
+
     private readonly string _secret = DistCacheSecrets.Create();
     private readonly List<Pod> _started = [];
     private readonly List<Pod> _running = [];
@@ -70,6 +75,38 @@ internal sealed class DeployPlatform(DeploySetup setup) : IAsyncDisposable
         }
 
         await SettleAsync();
+    }
+
+    /// <summary>Starts each instance when the previous one is ready and the machine has time. Then settles.</summary>
+    public async Task GrowSlowlyAsync(int nodes)
+    {
+        while (_running.Count < nodes)
+        {
+            await Start().WaitUntilAsync(new(DeployStep.IsReady));
+            await WaitForIdleCoresAsync();
+        }
+
+        await SettleAsync();
+    }
+
+    /// <summary>A join or a new kind of call costs every member some work. Without this wait the members starve each other.</summary>
+    public async Task WaitForIdleCoresAsync()
+    {
+        var (before, clock) = (await ReadCpuSecondsAsync(), Stopwatch.StartNew());
+        await Wait.UntilAsync(
+            async () =>
+            {
+                await Task.Delay(LoadSample);
+                var now = await ReadCpuSecondsAsync();
+                var load = (now - before) / clock.Elapsed.TotalSeconds / Environment.ProcessorCount;
+                (before, clock) = (now, Stopwatch.StartNew());
+                return load < HighestLoad;
+            },
+            $"{_running.Count} instances leave the machine some time"
+        );
+
+        async Task<double> ReadCpuSecondsAsync() =>
+            (await AskAllAsync<Footprint>(new(DeployStep.ReadFootprint))).Sum(static node => node.Usage.CpuSeconds);
     }
 
     /// <summary>Tells the instance to stop, and kills it after the grace period. Returns the time until it has ended.</summary>

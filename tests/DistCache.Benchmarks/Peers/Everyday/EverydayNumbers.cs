@@ -47,7 +47,7 @@ internal sealed class EverydayNumbers(Arguments arguments)
         using var relay = new DelayRelay(setup.Delay) { IsolatesConnections = true };
         string[] redisWords = [$"redis=127.0.0.1:{relay.Forward(redis.ClientPort)}", $"redis-certificate={redis.CertificateHash}"];
         await using var platform = new DeployPlatform(setup) { Command = [.. SiteInstance.Command, .. redisWords] };
-        await platform.GrowAsync(nodes);
+        await platform.GrowSlowlyAsync(nodes);
         await platform.Running[0].AskAsync<bool>(new(DeployStep.FillBothSides));
         await WarmUpAsync(platform);
         foreach (var rate in _rates)
