@@ -15,6 +15,8 @@ internal sealed class OverloadDetector(TimeProvider time, Timeouts timeouts)
     {
         var isSign = reply switch
         {
+            // That is the answer of an owner without a lease. It has first waited for its arbiters, which may be silent.
+            ReadReply { Role: SlotRole.Importing, Holders.Count: 0 } => duration > timeouts.ReplicaReply + timeouts.SlowReply,
             ReadReply or ReplicateReply => duration > timeouts.SlowReply,
             PeerFault => ReferenceEquals(reply, PeerFault.TimedOut) && timeouts.IsLate(duration - timeout),
             _ => false,

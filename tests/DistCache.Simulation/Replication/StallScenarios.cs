@@ -203,6 +203,22 @@ public sealed class StallScenarios : IDisposable
     }
 
     [Test]
+    public void Primary_ThatIsCutOffFromAll_MissesOnlyWhenTheReplicaIsDeclaredDead([Values] bool hasTombstone)
+    {
+        const string NewKey = Key + "new";
+        Start();
+        Assert.That(!hasTombstone || Await(CacheOf(Other).WriteAsync(NewKey, null), Second), Is.True);
+        _cluster.Members.Cut([Primary], [Replica, Other]);
+        Assert.That(Await(CacheOf(Replica).WriteAsync(NewKey, 2), Second), Is.True);
+        _cluster.Simulation.Run(Second);
+
+        Assert.That(Await(CacheOf(Primary).ReadAsync(NewKey), 2 * Second), Is.EqualTo((false, (int?)null)));
+
+        _cluster.Simulation.RunUntil(() => Membership.Cluster.Find(Primary, Replica) is { IsLive: false }, 30 * Second, "it is dead");
+        Assert.That(Await(CacheOf(Primary).ReadAsync(NewKey), Second), Is.EqualTo((true, (int?)null)));
+    }
+
+    [Test]
     public void Change_AtAnIdlePrimaryWithoutALease_IsNotOvertakenByTheNextCall()
     {
         Start();

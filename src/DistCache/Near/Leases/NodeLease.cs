@@ -11,8 +11,8 @@ namespace DistCache.Near;
 /// <list type="number">
 /// <item>As an owner, this node answers alone while one arbiter grants the lease. An answer that finds no lease waits for the renewal. If
 /// the arbiters refuse, the reader asks the other owners too.</item>
-/// <item>An owner that runs well but reaches neither arbiter is partitioned. It then answers without a lease, since both sides of a
-/// partition keep working.</item>
+/// <item>An owner that runs well but reaches neither arbiter is partitioned. It then returns its values without a lease, since both
+/// sides of a partition keep working. Its miss does not count alone, because the other side may have written the key.</item>
 /// <item>Near copies and replicas of all primaries are valid while all arbiters grant the lease: see <see cref="LeaseSpell"/>.</item>
 /// <item>Reads renew the lease, and a timer renews it between reads. An idle node sends nothing.</item>
 /// </list>
@@ -46,6 +46,9 @@ internal sealed class NodeLease(NodeContext context)
 
     /// <summary>Whether this node may answer a read alone at the timestamp <paramref name="now"/>. Keeps the lease renewed.</summary>
     public bool IsHeld(RoutingSnapshot routing, long now) => !IsNeededByOwner(routing) || Use(routing, now).LetsOwnerAnswer(now);
+
+    /// <summary>As <see cref="IsHeld"/>, but false while this node is partitioned from its arbiters.</summary>
+    public bool IsGranted(RoutingSnapshot routing, long now) => !IsNeededByOwner(routing) || now < Volatile.Read(ref Use(routing, now).End);
 
     /// <summary>Whether this node may answer alone, after it has waited for a renewal if necessary.</summary>
     public async ValueTask<bool> ConfirmAsync(RoutingSnapshot routing)

@@ -84,7 +84,7 @@ internal sealed class ReadCoordinator(
         return !_isClosed
             && routing.RoleOf(slot) switch
             {
-                SlotRole.Primary when _options.ReadFrom == ReadFrom.Primary => lease.IsHeld(routing, now),
+                SlotRole.Primary when _options.ReadFrom == ReadFrom.Primary => lease.IsGranted(routing, now),
                 SlotRole.Primary or SlotRole.Replica => _options.ReadFrom == ReadFrom.Nearest,
                 _ => false,
             };

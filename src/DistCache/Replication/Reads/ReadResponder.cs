@@ -59,15 +59,29 @@ internal sealed class ReadResponder(
 
         // A reader that asks for holders asks all of them, so it does not rely on this node alone.
         var needsLease = !request.AsHolder && routing.RoleOf(slot) != SlotRole.NonOwner;
-        return needsLease && !lease.IsHeld(routing, now)
-            ? AnswerAfterRenewalAsync(request, caller, slot, routing)
+        return needsLease && !lease.IsGranted(routing, now)
+            ? AnswerAfterRenewalAsync(request, caller, slot, routing, now)
             : AnswerAsync(request, caller, slot, routing, isLeased: true);
     }
 
-    private async ValueTask<PeerReply> AnswerAfterRenewalAsync(ReadRequest request, PendingRead? caller, Slot slot, RoutingSnapshot before)
+    private async ValueTask<PeerReply> AnswerAfterRenewalAsync(
+        ReadRequest request,
+        PendingRead? caller,
+        Slot slot,
+        RoutingSnapshot before,
+        long askedAt
+    )
     {
         var isLeased = await lease.ConfirmAsync(before).ConfigureAwait(false);
-        return await AnswerAsync(request, caller, slot, CheckedRouting(out _), isLeased).ConfigureAwait(false);
+        var isPartitioned = isLeased && !lease.IsGranted(before, askedAt);
+        var reply = await AnswerAsync(request, caller, slot, CheckedRouting(out _), isLeased).ConfigureAwait(false);
+        return isPartitioned && reply is ReadReply { Outcome: ReadOutcome.Miss or ReadOutcome.Tombstone } absent
+            ? absent with
+            {
+                Role = SlotRole.Importing,
+                LacksLease = true,
+            }
+            : reply;
     }
 
     private ValueTask<PeerReply> AnswerAsync(ReadRequest request, PendingRead? caller, Slot slot, RoutingSnapshot routing, bool isLeased)

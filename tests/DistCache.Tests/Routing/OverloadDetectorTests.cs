@@ -1,0 +1,27 @@
+using DistCache.Protocol;
+using DistCache.Routing;
+using Microsoft.Extensions.Time.Testing;
+
+namespace DistCache.Tests.Routing;
+
+internal sealed class OverloadDetectorTests
+{
+    [TestCase(SlotRole.Primary, 190, ExpectedResult = false)]
+    [TestCase(SlotRole.Primary, 260, ExpectedResult = true)]
+    [TestCase(SlotRole.Importing, 260, ExpectedResult = false)]
+    [TestCase(SlotRole.Importing, 460, ExpectedResult = true)]
+    public bool SlowReply_IsASignOfOverload_UnlessTheWaitForALeaseExplainsIt(SlotRole role, int milliseconds)
+    {
+        var (time, timeouts) = (new FakeTimeProvider(), new ReplicationOptions().Timeouts);
+        var (detector, calledAt) = (new OverloadDetector(time, timeouts), time.GetTimestamp());
+        time.Advance(TimeSpan.FromMilliseconds(milliseconds));
+
+        detector.Record(
+            new ReadReply(ReadOutcome.Miss, role, 0, default, default, default),
+            time.GetElapsedTime(calledAt),
+            timeouts.PrimaryReply
+        );
+
+        return detector.AllowsAnotherAttempt(calledAt, calledAt);
+    }
+}
