@@ -285,7 +285,7 @@ public sealed class DistCacheCluster
     internal Task<bool> IsSettledAsync(CancellationToken cancellationToken) =>
         _majority.Describe() is { IsChanging: true } ? Task.FromResult(false) : _shutdownCheck.IsSafeAsync(cancellationToken);
 
-    // The next three members are for the Redis port. ChannelListeners and MessageCalls describe them.
+    // The next three members are for the library's own parts. ChannelListeners and MessageCalls describe them.
     internal IDisposable Listen(string prefix, Action<byte[], ClusterMessage> received) => _bus.Listen(prefix, received);
 
     internal ValueTask PublishBytesAsync(byte[] channel, ReadOnlyMemory<byte> message) => _messages.PublishBytesAsync(channel, message);

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using DistCache.Diagnostics;
 using DistCache.Guarding;
 using Microsoft.Extensions.Logging;
@@ -26,14 +27,16 @@ internal sealed class KeyComparison(
     private readonly ulong _application = KeyAnnouncement.HashOf(applicationName);
     private readonly ulong _program = KeyAnnouncement.HashOf(programName);
 
-    // The cluster makes one call at a time to each of the two handlers, and each set belongs to one handler.
-    private readonly HashSet<KeyAnnouncement> _reported = [];
+    private readonly ConcurrentDictionary<KeyAnnouncement, bool> _reported = [];
+
+    /// <summary>Needs no lock, because the cluster reports one view at a time.</summary>
     private HashSet<(string Name, long Incarnation)> _members = [];
-    private IDisposable? _subscription;
+    private IDisposable? _listener;
 
     public void Start()
     {
-        _subscription = cluster.Subscribe(Channel, Receive, static () => { });
+        // A subscription would make the node watch for lost messages all the time. A listener must not block, as a logger may.
+        _listener = cluster.Listen(Channel, (_, message) => Task.Run(() => Receive(message.Data)).Forget());
         cluster.ViewChanged += GreetNewMembers;
         AnnounceAsync(to: null).Forget();
     }
@@ -41,7 +44,7 @@ internal sealed class KeyComparison(
     public void Dispose()
     {
         cluster.ViewChanged -= GreetNewMembers;
-        _subscription?.Dispose();
+        _listener?.Dispose();
     }
 
     private void GreetNewMembers(object? sender, ClusterView view)
@@ -76,7 +79,7 @@ internal sealed class KeyComparison(
             _reported.Clear();
         }
 
-        if (_reported.Add(other with { WantsAnswers = false }))
+        if (_reported.TryAdd(other with { WantsAnswers = false }, true))
         {
             Compare(other);
         }
