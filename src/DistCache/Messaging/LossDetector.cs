@@ -43,28 +43,16 @@ internal sealed class LossDetector(
     private static readonly TimeSpan ArrivalTimeout = TimeSpan.FromMilliseconds(300);
 
     /// <summary>
-    /// The numbers of a sender that is no member are kept for so long, since it may return, and a message may arrive twice.
-    /// </summary>
-    private const int MaximumRoundsAway = 60;
-
-    /// <summary>
     /// Each report makes subscribers drop what they have cached, so a cut-off member is reported only as often as the limit of two seconds
     /// requires.
     /// </summary>
     private const int RoundsPerCutOffReport = 2;
 
-    /// <summary>
-    /// A member is asked for so many rounds after it or this node has joined or was suspected. By then gossip has given all members the
-    /// same <see cref="MemberRing"/>.
-    /// </summary>
-    private const int RoundsAfterChange = 5;
-
     private readonly Lock _lock = new();
     private readonly CutOffMembers _cutOff = new(context.Routing.Absent, context.SystemTime);
-    private readonly Dictionary<NodeIdentity, Sender> _senders = [];
+    private readonly KnownSenders _senders = new(context.PeerClient);
     private BackgroundTasks? _tasks;
     private SlotImportState? _import;
-    private (NodeIdentity, uint Refutation, bool Watches) _enrolment;
     private int _unsettledRounds;
     private int _subscribers;
     private uint _rounds;
@@ -80,7 +68,11 @@ internal sealed class LossDetector(
         lock (_lock)
         {
             _subscribers++;
-            _enrolment = isFirstWatch ? default : _enrolment;
+            if (isFirstWatch)
+            {
+                _senders.EnrolAgain();
+            }
+
             if (_tasks is null && !_isClosed)
             {
                 _tasks = started = new BackgroundTasks(context.SystemTime, context.Logger);
@@ -150,8 +142,8 @@ internal sealed class LossDetector(
                 return;
             }
 
-            sender = SenderOfLocked(notice.Sender);
-            isNews = notice.Silent is { } silent && !KeepAskingLocked(SenderOfLocked(silent));
+            sender = _senders.Of(notice.Sender);
+            isNews = notice.Silent is { } silent && !KnownSenders.KeepAsking(_senders.Of(silent));
         }
 
         if (isNews)
@@ -167,7 +159,7 @@ internal sealed class LossDetector(
     {
         lock (_lock)
         {
-            _enrolment = default;
+            _senders.AskAll();
         }
 
         Follow();
@@ -180,21 +172,11 @@ internal sealed class LossDetector(
         changesLost();
     }
 
-    /// <summary>
-    /// Has this node ask a member that another member finds silent, so that one cut link does not keep alarming all subscribers. Returns
-    /// true if this node was asking the member already, and so notices a loss by itself.
-    /// </summary>
-    private bool KeepAskingLocked(Sender silent)
-    {
-        silent.RoundsToAsk = RoundsAfterChange;
-        return silent is { IsMember: true, RoundsAsked: > 1 };
-    }
-
     private bool Take(NodeIdentity from, Func<Sender, ReceivedNumbers> numbersOf, long number)
     {
         lock (_lock)
         {
-            return _tasks is not null && numbersOf(SenderOfLocked(from)).Add(number);
+            return _tasks is not null && numbersOf(_senders.Of(from)).Add(number);
         }
     }
 
@@ -217,7 +199,7 @@ internal sealed class LossDetector(
         var withdrawal = new LastNumbersRequest(routing.View.Self.Record.Identity, Watches: false) { Withdraws = true };
         foreach (var member in routing.Others)
         {
-            context.Tasks.Retry(nameof(LossDetector), MaximumRoundsAway * Interval, async () =>
+            context.Tasks.Retry(nameof(LossDetector), KnownSenders.MaximumRoundsAway * Interval, async () =>
                 Volatile.Read(ref _subscribers) > 0
                 || await context.PeerClient.SendAsync(member.Address, withdrawal, AnswerTimeout, default).ConfigureAwait(false)
                     is not PeerFault { Kind: FaultKind.TimedOut or FaultKind.Unreachable }
@@ -244,6 +226,7 @@ internal sealed class LossDetector(
     {
         var routing = context.Routing.Current;
         List<(Member Member, Sender Sender)> asked;
+        LastNumbersRequest request;
         bool isOneGone,
             isImporting;
         lock (_lock)
@@ -253,10 +236,11 @@ internal sealed class LossDetector(
                 return;
             }
 
-            asked = SelectAskedLocked(routing, isRound);
+            asked = _senders.SelectAsked(routing, isRound, isWatching());
+            request = new(routing.View.Self.Record.Identity, isWatching()) { Enrols = true, AsksAll = _senders.AsksAll };
 
             // This node counts as a member too: with a new incarnation it has dropped its entries, which subscribers may still have cached.
-            isOneGone = HasOneGoneLocked([.. routing.LiveMembers.Select(static member => member.Record.Identity)]);
+            isOneGone = _senders.HasOneGone([.. routing.LiveMembers.Select(static member => member.Record.Identity)]);
             isImporting = isRound && IsImportingLocked(routing.Import);
         }
 
@@ -270,65 +254,7 @@ internal sealed class LossDetector(
             changesLost();
         }
 
-        asked.ForEach(one => AskAsync(one.Member, one.Sender, routing.View.Self.Record.Identity).Forget());
-    }
-
-    private List<(Member, Sender)> SelectAskedLocked(RoutingSnapshot routing, bool isRound)
-    {
-        var enrolment = (routing.View.Self.Record.Identity, routing.View.Self.Record.Refutation, isWatching());
-        var hasSelfChanged = enrolment != _enrolment;
-        _enrolment = enrolment;
-
-        // A member of an earlier release neither watches its successors nor passes notices on.
-        var isRingBroken = routing.Others.Any(member => context.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.LossNotices) == false);
-        List<(Member, Sender)> asked = [];
-
-        // A member that has not enrolled this node reports neither its own losses nor the silence of the next member.
-        var isUnwatched = routing.LiveMembers is [.., var last] && !ReportsLocked(last, routing);
-        foreach (var member in routing.LiveMembers)
-        {
-            var sender = SenderOfLocked(member.Record.Identity);
-            var isUrgent = hasSelfChanged || !sender.IsMember || (isUnwatched && sender.RoundsToAsk == 0);
-            if (isUrgent || isUnwatched || !sender.HasEnrolled || member.State != MemberState.Alive)
-            {
-                sender.RoundsToAsk = RoundsAfterChange;
-            }
-
-            var isAsked = !routing.IsSelf(member) && (isUrgent || (isRound && (isRingBroken || sender.RoundsToAsk > 0)));
-            if (isAsked)
-            {
-                asked.Add((member, sender));
-            }
-
-            if (isRound)
-            {
-                sender.RoundsAsked = isAsked ? sender.RoundsAsked + 1 : 0;
-            }
-
-            isUnwatched = !ReportsLocked(member, routing);
-            (sender.IsMember, sender.RoundsAway) = (true, 0);
-        }
-
-        return asked;
-    }
-
-    private bool ReportsLocked(Member member, RoutingSnapshot routing) =>
-        routing.IsSelf(member) || SenderOfLocked(member.Record.Identity) is { IsMember: true, HasEnrolled: true };
-
-    private bool HasOneGoneLocked(HashSet<NodeIdentity> members)
-    {
-        var isOneGone = false;
-        foreach (var (identity, sender) in _senders.Where(known => !members.Contains(known.Key)).ToArray())
-        {
-            isOneGone |= sender.IsMember;
-            sender.IsMember = false;
-            if (++sender.RoundsAway > MaximumRoundsAway)
-            {
-                _senders.Remove(identity);
-            }
-        }
-
-        return isOneGone;
+        asked.ForEach(one => AskAsync(one.Member, one.Sender, request).Forget());
     }
 
     private bool IsImportingLocked(SlotImportState import)
@@ -347,20 +273,8 @@ internal sealed class LossDetector(
         return true;
     }
 
-    /// <summary>The sender may be one that this node does not know as a member yet.</summary>
-    private Sender SenderOfLocked(NodeIdentity identity)
+    private async Task AskAsync(Member member, Sender sender, LastNumbersRequest request)
     {
-        if (!_senders.TryGetValue(identity, out var sender))
-        {
-            _senders[identity] = sender = new Sender();
-        }
-
-        return sender;
-    }
-
-    private async Task AskAsync(Member member, Sender sender, NodeIdentity self)
-    {
-        var request = new LastNumbersRequest(self, isWatching()) { Enrols = true };
         var reply = await context
             .PeerClient.SendAsync(member.Address, request, AnswerTimeout, CancellationToken.None)
             .ConfigureAwait(false);
@@ -369,6 +283,7 @@ internal sealed class LossDetector(
             lock (_lock)
             {
                 (sender.HasEnrolled, sender.RoundsToAsk) = (last.HasEnrolled, Math.Max(0, sender.RoundsToAsk - 1));
+                sender.HasFailed = false;
             }
 
             await SettleAsync(sender, last.Published, request.Watches ? last.Changed : 0).ConfigureAwait(false);
@@ -380,6 +295,11 @@ internal sealed class LossDetector(
         }
         else
         {
+            lock (_lock)
+            {
+                sender.HasFailed = true;
+            }
+
             ReportLoss();
         }
     }
@@ -403,26 +323,5 @@ internal sealed class LossDetector(
         {
             changesLost();
         }
-    }
-
-    /// <summary>What has arrived from one member.</summary>
-    private sealed class Sender
-    {
-        public ReceivedNumbers Messages { get; } = new();
-
-        public ReceivedNumbers Changes { get; } = new();
-
-        public bool IsMember { get; set; }
-
-        /// <summary>The member tells this node of losses by itself.</summary>
-        public bool HasEnrolled { get; set; }
-
-        /// <summary>How many more rounds the member must answer, even if it has enrolled this node.</summary>
-        public int RoundsToAsk { get; set; }
-
-        /// <summary>In how many of the last rounds in a row the member was asked.</summary>
-        public long RoundsAsked { get; set; }
-
-        public int RoundsAway { get; set; }
     }
 }

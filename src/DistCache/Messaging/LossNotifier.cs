@@ -14,6 +14,7 @@ namespace DistCache.Messaging;
 /// <item>A publisher that dies or is cut off cannot do that. So this node also reports the silence of its successors in the
 /// <see cref="MemberRing"/>.</item>
 /// <item>A notice that is not acknowledged at once also travels along that ring, which gets it around a cut link.</item>
+/// <item>A subscriber that asks all members itself gets no notices. Under overload they would only add to the load.</item>
 /// </list>
 /// <see cref="LossDetector"/> is the subscriber's side.
 /// </summary>
@@ -40,6 +41,9 @@ internal sealed class LossNotifier(
 
     /// <summary>A detour is not acknowledged, and costs a message for each member on its way. So it repeats old news seldom.</summary>
     private static readonly TimeSpan DetourInterval = TimeSpan.FromSeconds(10);
+
+    /// <summary>Half of what <see cref="LastNumbersRequest.AsksAll"/> promises. The rest is for the delay of that request.</summary>
+    private static readonly TimeSpan AsksAllFor = TimeSpan.FromSeconds(2);
 
     private readonly TimeProvider _time = context.SystemTime;
     private readonly Lock _lock = new();
@@ -155,6 +159,7 @@ internal sealed class LossNotifier(
             }
 
             subscriber.Changes = request.Watches ? subscriber.Changes ?? SettledUpTo(reply.Changed) : null;
+            subscriber.AsksAllUntil = request.AsksAll ? _time.After(AsksAllFor) : subscriber.AsksAllUntil;
             BeginWatchLocked();
         }
     }
@@ -196,7 +201,7 @@ internal sealed class LossNotifier(
         (Member Member, Subscriber Subscriber)[] all;
         lock (_lock)
         {
-            (all, _lastSilent) = ([.. LiveSubscribersLocked()], silent);
+            (all, _lastSilent) = ([.. LiveSubscribersLocked().Where(live => _time.GetTimestamp() >= live.Subscriber.AsksAllUntil)], silent);
             Array.ForEach(all, static live => live.Subscriber.Silences++);
         }
 
@@ -243,7 +248,7 @@ internal sealed class LossNotifier(
             )
             {
                 var published = Math.Min(overdue.Published, sender.FindFirstUnderWay(member.Record.Identity) - 1 ?? long.MaxValue);
-                if (now >= subscriber.NextNotice && subscriber.Lacks(published, overdue.Changed))
+                if (now >= Math.Max(subscriber.NextNotice, subscriber.AsksAllUntil) && subscriber.Lacks(published, overdue.Changed))
                 {
                     var notice = new LossNoticeRequest(Self, published, overdue.Changed)
                     {
@@ -356,6 +361,8 @@ internal sealed class LossNotifier(
         public long ConfirmedSilences { get; set; }
 
         public long NextNotice { get; set; } = long.MinValue;
+
+        public long AsksAllUntil { get; set; } = long.MinValue;
 
         /// <summary>The last notice that has travelled along the ring.</summary>
         public ((long Published, long Changed, long Silences) News, long At) Detour { get; set; }

@@ -226,28 +226,37 @@ internal sealed class NearCopyRecall(
                 && (_peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Registrations) ?? _timeouts.AllowsRegistrations)
         );
 
-    /// <summary>Repeats the message until the member has answered, and returns the timestamp of the end.</summary>
+    /// <summary>
+    /// Repeats the message until the member has answered, and returns the timestamp of the end. A late answer to an earlier attempt counts,
+    /// or the repetitions would keep an overloaded cluster overloaded.
+    /// </summary>
     private async Task<long> TellAsync(Member member, RecallRequest request, Func<bool> isNeeded)
     {
-        do
+        var (answered, waits) = (new TaskCompletionSource(), new BackOff(_timeouts.LeaseAtPrimary, _timeouts.Operation));
+        for (var retries = 0L; ; retries++)
         {
-            var rest = Task.Delay(_timeouts.RecallRetry, _time);
-            switch (
-                await _peerClient.SendAsync(member.Address, request, _timeouts.LeaseAtPrimary, CancellationToken.None).ConfigureAwait(false)
-            )
+            // An immediate fault does not prove that the member has dropped its near copies, so wait and try again.
+            var failed = Task.WhenAll(Task.Delay(_timeouts.RecallRetry, _time), AskAsync());
+            await Task.WhenAny(answered.Task, failed, Task.Delay(waits.DelayAfter(retries), _time)).ConfigureAwait(false);
+            if (answered.Task.IsCompleted || !isNeeded() || !_routingManager.Current.IsLive(member.Record.Identity))
             {
-                case RecallReply reply:
-                    Record(member.Record.Identity, reply.Number, reply.SlotMapHash);
-                    return _time.GetTimestamp();
-                case PeerFault { Kind: FaultKind.Unsupported }:
-                    return _time.GetTimestamp();
+                return _time.GetTimestamp();
+            }
+        }
+
+        async Task AskAsync()
+        {
+            var reply = await _peerClient.SendAsync(member.Address, request, _timeouts.UnderOverload, default).ConfigureAwait(false);
+            if (reply is RecallReply own)
+            {
+                Record(member.Record.Identity, own.Number, own.SlotMapHash);
             }
 
-            // An immediate fault does not prove that the member has dropped its near copies, so wait and try again.
-            await rest.ConfigureAwait(false);
-        } while (isNeeded() && _routingManager.Current.LiveMembers.Any(other => other.Record.Identity == member.Record.Identity));
-
-        return _time.GetTimestamp();
+            if (reply is RecallReply or PeerFault { Kind: FaultKind.Unsupported })
+            {
+                answered.TrySetResult();
+            }
+        }
     }
 
     /// <param name="Epoch">Each routing epoch has an announcement of its own.</param>

@@ -39,6 +39,33 @@ public sealed class OverloadScenarios : IDisposable
         Assert.That(Await(writes, 4 * Second), Is.All.True);
     }
 
+    /// <summary>Asking all members costs one request a second for each pair. Notices and repeated recalls must not multiply that.</summary>
+    [Test]
+    public void BackgroundRequests_WhileAllRepliesAreLate_DoNotMultiply()
+    {
+        foreach (var node in _cluster.Nodes)
+        {
+            CacheOf(node).Messages.Subscribe("news", static _ => { }, static () => { });
+        }
+
+        _cluster.Simulation.Run(10 * Second);
+        Network.Default = new Link(0.35 * Second, 0.35 * Second);
+        _cluster.Nodes[0].Pause();
+        _cluster.Simulation.Run(Second);
+        _cluster.Nodes[0].Resume();
+        _cluster.Simulation.Run(5 * Second);
+        List<PeerRequest?> sent = [];
+        Network.Sent = (_, message) => sent.Add((message as StampedRequest)?.Request);
+
+        _cluster.Simulation.Run(5 * Second);
+
+        Assert.That(
+            sent.Where(static request => request is RecallRequest or LossNoticeRequest).CountBy(static one => one!.GetType()),
+            Is.Empty
+        );
+        Assert.That(sent.OfType<LastNumbersRequest>().Count(), Is.InRange(100, 200));
+    }
+
     [Test]
     public void Calls_WhoseOwnersAreSilentInAQuickCluster_FailAtTheTimeout()
     {

@@ -18,6 +18,9 @@ namespace DistCache.Near;
 /// </summary>
 internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, NodeLease ownLease)
 {
+    /// <summary>With more unreached holders than this, each is asked less often, so the traffic does not grow with the cluster.</summary>
+    private const int RepeatsPerInterval = 3;
+
     private static readonly PeerFault WrongAddressee = new(FaultKind.Failed, "The interruption is addressed to another node.");
 
     private readonly TimeProvider _time = context.Time;
@@ -61,7 +64,8 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
     private async Task DeliverAsync(Interruption interruption)
     {
         var startedAt = _time.GetTimestamp();
-        var deadline = _time.After(startedAt, _timeouts.OwnerLeaseAtArbiter);
+        var (waits, extensions) = (new BackOff(_timeouts.OwnerLeaseAtArbiter, _timeouts.Operation), 0);
+        var deadline = _time.After(startedAt, waits.First);
         for (var sentAt = startedAt; sentAt < deadline; sentAt = _time.GetTimestamp())
         {
             await AskAllAsync(interruption, _time.GetElapsedTime(sentAt, deadline), relay: null).ConfigureAwait(false);
@@ -77,7 +81,7 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
             var wasLate = _timeouts.IsLate(_time.GetElapsedTime(deadline)) && _time.GetElapsedTime(startedAt, sentAt) < _timeouts.Operation;
             if ((wasLate || context.PeerClient.Overload.AllowsAnotherAttempt(startedAt, sentAt)) && IsNeeded(interruption, startedAt))
             {
-                deadline = _time.After(_timeouts.OwnerLeaseAtArbiter);
+                deadline = _time.After(waits.DelayAfter(++extensions));
             }
         }
 
@@ -95,12 +99,15 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
             && _repeated.GetValueOrDefault(interruption.Holder) == interruption
         )
         {
-            var rest = Task.Delay(_timeouts.ReplicaReply, _time);
             var relays = context.Routing.Current.Others.RemoveAll(other =>
                 Array.Exists(interruption.Addressees, one => one.Name == other.Name)
             );
             var relay = relays.IsEmpty ? null : relays[context.Random.Next(relays.Length)];
-            await Task.WhenAll(rest, AskAllAsync(interruption, _timeouts.ReplicaReply, relay)).ConfigureAwait(false);
+
+            // A late answer counts too. Otherwise the repetitions would never end in an overloaded cluster.
+            AskAllAsync(interruption, _timeouts.UnderOverload, relay).Forget();
+            await Task.Delay(_timeouts.ReplicaReply * Math.Max(1.0, (double)_repeated.Count / RepeatsPerInterval), _time)
+                .ConfigureAwait(false);
         }
 
         _repeated.TryRemove(KeyValuePair.Create(interruption.Holder, interruption));

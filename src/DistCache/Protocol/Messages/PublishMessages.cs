@@ -49,6 +49,9 @@ internal sealed record LastNumbersRequest(NodeIdentity Sender, bool Watches) : P
     /// <summary>The sender has no subscribers any more.</summary>
     public bool Withdraws { get; init; }
 
+    /// <summary>The sender asks all members itself for at least four more seconds, so it needs no notices for now.</summary>
+    public bool AsksAll { get; init; }
+
     public override PeerChannel Channel => PeerChannel.Data;
 }
 

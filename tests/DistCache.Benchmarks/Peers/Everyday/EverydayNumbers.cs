@@ -9,7 +9,11 @@ namespace DistCache.Benchmarks.Peers.Everyday;
 /// </summary>
 internal sealed class EverydayNumbers(Arguments arguments)
 {
-    private const int WarmUpRate = 40;
+    /// <summary>The calls a second of all instances together, since they share this machine with their JIT compilers.</summary>
+    private const int WarmUpRate = 200;
+
+    /// <summary>The calls of one instance for each second of the argument <c>warmup</c>.</summary>
+    private const int WarmUpCalls = 40;
 
     /// <summary>The nodes get no calls during Redis' turn. That pause is not part of the load, so the first calls after it are not timed.</summary>
     private const int LeadInSeconds = 1;
@@ -73,10 +77,11 @@ internal sealed class EverydayNumbers(Arguments arguments)
         foreach (var kind in RedisKinds)
         {
             // Each instance has to read each popular key several times.
-            var seconds = kind is CallKind.Object or CallKind.Popular ? 2 * _warmUpSeconds : _warmUpSeconds;
+            var calls = (kind is CallKind.Object or CallKind.Popular ? 2 : 1) * _warmUpSeconds * WarmUpCalls;
+            var rate = Math.Min(WarmUpCalls, WarmUpRate / platform.Running.Length);
             foreach (var side in Enum.GetValues<Side>())
             {
-                var results = await TakeTurnAsync(platform, new(side, [kind], WarmUpRate, seconds));
+                var results = await TakeTurnAsync(platform, new(side, [kind], rate, (double)calls / rate));
                 if (Faults.Sum(results.Select(static result => result.Faults)) is { Count: > 0 } faults)
                 {
                     Console.WriteLine($"Warm-up of {side}, {Describe(kind)}: {faults}");

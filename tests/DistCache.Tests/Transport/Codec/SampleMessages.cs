@@ -213,6 +213,7 @@ internal static class SampleMessages
         yield return new OwnerLeaseRequest { SlotMapHash = Table };
         yield return new LeaseRequest(Table) { OwnLeaseMilliseconds = 125 };
         yield return new InterruptRequest(Identity.Name, NodeName.Parse("arbiter")) { MayRelay = true };
+        yield return new LastNumbersRequest(Identity, Watches: false) { Enrols = true, AsksAll = true };
     }
 
     public static IEnumerable<PeerReply> Replies()

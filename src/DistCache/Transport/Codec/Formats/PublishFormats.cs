@@ -38,7 +38,11 @@ internal static class PublishFormats
             write: (ref writer, request) =>
             {
                 writer.Write(request.Sender).Write(request.Watches);
-                if (request.Enrols || request.Withdraws)
+                if (request.AsksAll)
+                {
+                    writer.Write(request.Enrols).Write(request.Withdraws).Write(request.AsksAll);
+                }
+                else if (request.Enrols || request.Withdraws)
                 {
                     writer.Write(request.Enrols).Flag(request.Withdraws);
                 }
@@ -48,6 +52,7 @@ internal static class PublishFormats
                 {
                     Enrols = reader.ReadFlag(),
                     Withdraws = reader.ReadFlag(),
+                    AsksAll = reader.ReadFlag(),
                 }
         ),
         MessageFormat.Reply<LastNumbersReply>(
