@@ -32,7 +32,9 @@ internal sealed class EverydayCalls(IServiceProvider services, UsageMeter meter)
     private const int PopularKeys = 20;
     private const int FirstSession = 2_500;
     private const int Keys = 5_000;
-    private const int FillCallsAtOnce = 25;
+
+    /// <summary>More would make all nodes compile their code for writes at the same moment, on this one machine.</summary>
+    private const int FillCallsAtOnce = 2;
 
     private static readonly TimeSpan Lifetime = TimeSpan.FromHours(1);
     private static readonly DistributedCacheEntryOptions Absolute = new() { AbsoluteExpirationRelativeToNow = Lifetime };

@@ -74,6 +74,15 @@ internal sealed class EverydayNumbers(Arguments arguments)
 
     private async Task WarmUpAsync(DeployPlatform platform)
     {
+        // The first calls compile much code, so the instances make them in turn.
+        foreach (var pod in platform.Running)
+        {
+            foreach (var side in Enum.GetValues<Side>())
+            {
+                await pod.AskAsync<TurnResult>(new(DeployStep.TakeTurn, Turn: new(side, RedisKinds, WarmUpCalls, Seconds: 0.5)));
+            }
+        }
+
         foreach (var kind in RedisKinds)
         {
             // Each instance has to read each popular key several times.
