@@ -26,8 +26,11 @@ internal sealed class KnownSenders(PeerClient peerClient)
     private (NodeIdentity, uint Refutation, bool Watches) _enrolment;
     private int _roundsToAskAll;
 
+    /// <summary>In a row. The first of these rounds comes too late for a loss whose notice is about to be sent.</summary>
+    private long _roundsAskedAll;
+
     /// <inheritdoc cref="LastNumbersRequest.AsksAll"/>
-    public bool AsksAll => _roundsToAskAll >= RoundsAfterChange - 1;
+    public bool AsksAll => _roundsAskedAll > 1 && _roundsToAskAll >= RoundsAfterChange - 1;
 
     /// <summary>The sender may be one that this node does not know as a member yet.</summary>
     public Sender Of(NodeIdentity identity)
@@ -126,6 +129,7 @@ internal sealed class KnownSenders(PeerClient peerClient)
         var failures = _senders.Values.Count(static sender => sender is { IsMember: true, HasFailed: true });
         var rounds = failures >= FailuresToAskAll ? RoundsAfterChange : _roundsToAskAll;
         _roundsToAskAll = Math.Max(0, rounds - 1);
+        _roundsAskedAll = rounds > 0 ? _roundsAskedAll + 1 : 0;
         return rounds > 0;
     }
 

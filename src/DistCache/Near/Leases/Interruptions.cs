@@ -18,8 +18,11 @@ namespace DistCache.Near;
 /// </summary>
 internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, NodeLease ownLease)
 {
-    /// <summary>With more unreached holders than this, each is asked less often, so the traffic does not grow with the cluster.</summary>
+    /// <summary>With more unreached holders than this, each is asked less often.</summary>
     private const int RepeatsPerInterval = 3;
+
+    /// <summary>An interruption must arrive within a second after the end of a partition.</summary>
+    private const int LargestSlowdown = 4;
 
     private static readonly PeerFault WrongAddressee = new(FaultKind.Failed, "The interruption is addressed to another node.");
 
@@ -64,11 +67,13 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
     private async Task DeliverAsync(Interruption interruption)
     {
         var startedAt = _time.GetTimestamp();
-        var (waits, extensions) = (new BackOff(_timeouts.OwnerLeaseAtArbiter, _timeouts.Operation), 0);
-        var deadline = _time.After(startedAt, waits.First);
+        var deadline = _time.After(startedAt, _timeouts.OwnerLeaseAtArbiter);
+        var (asking, rounds) = (Task.CompletedTask, 0);
         for (var sentAt = startedAt; sentAt < deadline; sentAt = _time.GetTimestamp())
         {
-            await AskAllAsync(interruption, _time.GetElapsedTime(sentAt, deadline), relay: null).ConfigureAwait(false);
+            // Requests that are still open are repeated ever more rarely.
+            asking = int.IsPow2(++rounds) || asking.IsCompleted ? AskAllAsync(interruption, relay: null) : asking;
+            await Task.WhenAny(asking, _time.DelayUntilAsync(deadline)).ConfigureAwait(false);
             if (interruption.HasArrived)
             {
                 return;
@@ -81,7 +86,7 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
             var wasLate = _timeouts.IsLate(_time.GetElapsedTime(deadline)) && _time.GetElapsedTime(startedAt, sentAt) < _timeouts.Operation;
             if ((wasLate || context.PeerClient.Overload.AllowsAnotherAttempt(startedAt, sentAt)) && IsNeeded(interruption, startedAt))
             {
-                deadline = _time.After(waits.DelayAfter(++extensions));
+                deadline = _time.After(_timeouts.OwnerLeaseAtArbiter);
             }
         }
 
@@ -103,11 +108,9 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
                 Array.Exists(interruption.Addressees, one => one.Name == other.Name)
             );
             var relay = relays.IsEmpty ? null : relays[context.Random.Next(relays.Length)];
-
-            // A late answer counts too. Otherwise the repetitions would never end in an overloaded cluster.
-            AskAllAsync(interruption, _timeouts.UnderOverload, relay).Forget();
-            await Task.Delay(_timeouts.ReplicaReply * Math.Max(1.0, (double)_repeated.Count / RepeatsPerInterval), _time)
-                .ConfigureAwait(false);
+            AskAllAsync(interruption, relay).Forget();
+            var slowdown = Math.Clamp(_repeated.Count / RepeatsPerInterval, 1, LargestSlowdown);
+            await Task.Delay(slowdown * _timeouts.ReplicaReply, _time).ConfigureAwait(false);
         }
 
         _repeated.TryRemove(KeyValuePair.Create(interruption.Holder, interruption));
@@ -119,9 +122,10 @@ internal sealed class Interruptions(NodeContext context, LeaseStamps stamps, Nod
         && _time.GetElapsedTime(startedAt) < Timeouts.RegistrationAtPrimary
         && context.Routing.Current.IsLive(interruption.Holder);
 
-    private Task AskAllAsync(Interruption interruption, TimeSpan timeout, Member? relay)
+    /// <summary>A late answer counts too. Otherwise the repetitions would never end in an overloaded cluster.</summary>
+    private Task AskAllAsync(Interruption interruption, Member? relay)
     {
-        var holder = interruption.Holder.Name;
+        var (holder, timeout) = (interruption.Holder.Name, _timeouts.UnderOverload);
         return Task.WhenAll([
             .. interruption.Addressees.Select(addressee => AskAsync(addressee, new InterruptRequest(holder, addressee.Name))),
             relay is null ? Task.CompletedTask : AskAsync(relay, new InterruptRequest(holder, Addressee: holder) { MayRelay = true }),

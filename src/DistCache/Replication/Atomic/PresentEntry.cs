@@ -22,6 +22,9 @@ internal sealed class PresentEntry(
     /// <summary>The versions of abandoned attempts. They must be replaced, and no entry may be computed from them.</summary>
     private readonly List<EntryVersion> _abandoned = [];
 
+    /// <summary>The version of the last copy that was taken as absent because it may be outdated.</summary>
+    private EntryVersion? _doubted;
+
     /// <summary>The members that have a version which this node lacks.</summary>
     private IReadOnlyList<Member> _ahead = [];
 
@@ -246,10 +249,14 @@ internal sealed class PresentEntry(
     private void Consider(Member member, ReadReply read)
     {
         var exists = read.Outcome == ReadOutcome.Hit && !outdated.IsOutdated(member.Record.Identity, Key.Span, read.Version);
-        if (IsNews(read.Version) && (!HasPlainWrites || overtaken.TryInclude(read.Version)))
+
+        // A copy that counts as outdated at one member may be vouched for by another member.
+        var isVouched = exists && read.Version == _doubted && read.Version == Held.Version;
+        if ((isVouched || IsNews(read.Version)) && (!HasPlainWrites || overtaken.TryInclude(read.Version)))
         {
             var now = context.Time.GetUtcNow().ToUnixTimeMilliseconds();
             Held = new ChangeState(read.Version, exists, read.Remaining.ToExpiration(now), read.Value.ToArray());
+            _doubted = read.Outcome == ReadOutcome.Hit && !exists ? read.Version : null;
         }
     }
 

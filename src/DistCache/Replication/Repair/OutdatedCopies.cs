@@ -37,10 +37,10 @@ internal sealed class OutdatedCopies(NodeContext context, LaggingMembers lagging
             return false;
         }
 
-        var upTo = lagging.Find(holder) is { } member ? OutdatedUpTo(member, key) : OutdatedOnSameSideUpTo(holder, key);
+        var upTo = lagging.Find(holder) is { } member ? OutdatedUpTo(member, key) : 0;
         if (!OwnersOf(key).Any(owner => owner.Record.Identity == holder))
         {
-            upTo = Math.Max(upTo, OutdatedAtFormerOwnerUpTo(holder.Name, key));
+            upTo = Math.Max(upTo, Math.Max(OutdatedAtFormerOwnerUpTo(holder.Name, key), OutdatedOnSameSideUpTo(holder, key)));
         }
 
         return version.Clock <= upTo && _store.VersionOf(key) == default;
@@ -174,8 +174,8 @@ internal sealed class OutdatedCopies(NodeContext context, LaggingMembers lagging
     }
 
     /// <summary>
-    /// After a partition, this node may import and forget a write of the other side, which a member of its own side still lacks. In a
-    /// complete slot this node has had all entries of that member, so it gives up only what it has evicted itself.
+    /// After a partition, this node may import and forget a write of the other side, which a former owner on its own side lacks. In a
+    /// complete slot this node has had all entries of that former owner, so it gives up only what it has evicted itself.
     /// </summary>
     private ulong OutdatedOnSameSideUpTo(NodeIdentity holder, ReadOnlySpan<byte> key) =>
         lagging.CutOffTogetherSince(holder) is { } since && lagging.CompleteSlots.Current.Contains(Slot.Of(key))

@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using DistCache.Diagnostics;
 using DistCache.Guarding;
 using Microsoft.Extensions.Logging;
@@ -27,16 +26,17 @@ internal sealed class KeyComparison(
     private readonly ulong _application = KeyAnnouncement.HashOf(applicationName);
     private readonly ulong _program = KeyAnnouncement.HashOf(programName);
 
-    private readonly ConcurrentDictionary<KeyAnnouncement, bool> _reported = [];
+    private readonly TaskScheduler _inOrder = new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler;
 
-    /// <summary>Needs no lock, because the cluster reports one view at a time.</summary>
+    // Each of the two handlers gets one call at a time, and each set belongs to one handler.
+    private readonly HashSet<KeyAnnouncement> _reported = [];
     private HashSet<(string Name, long Incarnation)> _members = [];
     private IDisposable? _listener;
 
     public void Start()
     {
         // A subscription would make the node watch for lost messages all the time. A listener must not block, as a logger may.
-        _listener = cluster.Listen(Channel, (_, message) => Task.Run(() => Receive(message.Data)).Forget());
+        _listener = cluster.Listen(Channel, (_, message) => Enqueue(message.Data));
         cluster.ViewChanged += GreetNewMembers;
         AnnounceAsync(to: null).Forget();
     }
@@ -62,6 +62,11 @@ internal sealed class KeyComparison(
         }
     }
 
+#pragma warning disable RS0030 // The simulation has no Data Protection.
+    private void Enqueue(ReadOnlyMemory<byte> message) =>
+        Task.Factory.StartNew(() => Receive(message), CancellationToken.None, TaskCreationOptions.HideScheduler, _inOrder).Forget();
+#pragma warning restore RS0030
+
     private void Receive(ReadOnlyMemory<byte> message)
     {
         if (KeyAnnouncement.Read(message.Span) is not { } other)
@@ -79,7 +84,7 @@ internal sealed class KeyComparison(
             _reported.Clear();
         }
 
-        if (_reported.TryAdd(other with { WantsAnswers = false }, true))
+        if (_reported.Add(other with { WantsAnswers = false }))
         {
             Compare(other);
         }
