@@ -1,5 +1,4 @@
 using DistCache.Guarding;
-using Microsoft.Extensions.Time.Testing;
 
 namespace DistCache.Tests.Guarding;
 
@@ -16,7 +15,7 @@ public sealed class TimerGridTests
     [Test]
     public void Grid_ReplacesOnlyTheSystemsClock()
     {
-        var own = new FakeTimeProvider();
+        var own = new ManualTime();
 
         Assert.That(TimerGrid.For(own), Is.SameAs(own));
         Assert.That(TimerGrid.For(TimeProvider.System), Is.TypeOf<TimerGrid>());

@@ -1,6 +1,5 @@
 using DistCache.Protocol;
 using DistCache.Routing;
-using Microsoft.Extensions.Time.Testing;
 
 namespace DistCache.Tests.Routing;
 
@@ -12,7 +11,7 @@ internal sealed class OverloadDetectorTests
     [TestCase(SlotRole.Importing, 460, ExpectedResult = true)]
     public bool SlowReply_IsASignOfOverload_UnlessTheWaitForALeaseExplainsIt(SlotRole role, int milliseconds)
     {
-        var (time, timeouts) = (new FakeTimeProvider(), new ReplicationOptions().Timeouts);
+        var (time, timeouts) = (new ManualTime(), new ReplicationOptions().Timeouts);
         var (detector, calledAt) = (new OverloadDetector(time, timeouts), time.GetTimestamp());
         time.Advance(TimeSpan.FromMilliseconds(milliseconds));
 
