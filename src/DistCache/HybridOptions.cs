@@ -35,4 +35,18 @@ public sealed class HybridOptions
     /// objects use memory for that long.
     /// </summary>
     public TimeSpan StaleIfError { get; set; }
+
+    /// <summary>
+    /// Loads an object again if its JSON was written for another shape of its type, such as a class with other properties or enum members.
+    /// The default is true. This also applies to each <c>SourcedCache</c>, which converts a write-behind value of another shape. With
+    /// false, such values are deserialized as they are, and a missing member gets its default value.
+    /// </summary>
+    public bool ReloadChangedTypes { get; set; } = true;
+
+    /// <summary>
+    /// Handles a failed write as Microsoft's HybridCache does: the failure is logged, and the object stays in this process. Other instances
+    /// may then return an older object. Failed removals still throw. The default is false: <c>SetAsync</c> follows
+    /// <see cref="ReplicationOptions.OnWriteFailure"/>. This option applies to <c>HybridCache</c> alone.
+    /// </summary>
+    public bool IgnoreFailedWrites { get; set; }
 }

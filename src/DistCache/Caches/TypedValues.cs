@@ -14,7 +14,17 @@ internal sealed class TypedValues(Func<SerializerTable> serializers, ILossPolicy
     /// <summary>The default serializers, for a cache that does not come from a service provider.</summary>
     public static TypedValues Default { get; } = new(static () => SerializerTable.Default, losses: null);
 
-    public T Read<T>(ReadOnlyMemory<byte> value) => SerializerOf<T>().Deserialize(new ReadOnlySequence<byte>(value));
+    public T Read<T>(ReadOnlyMemory<byte> value)
+    {
+        var serializer = SerializerOf<T>();
+        var read = serializer.Deserialize(new ReadOnlySequence<byte>(value));
+        if (TypeShape.Of(serializer) is { } shape)
+        {
+            losses?.AdmitsShape(typeof(T), shape.Judge(StampedJson.Read(value)));
+        }
+
+        return read;
+    }
 
     /// <exception cref="ArgumentNullException">The value is null, and would be read as something else.</exception>
     public ReadOnlyMemory<byte> Write<T>(T value)
@@ -31,7 +41,11 @@ internal sealed class TypedValues(Func<SerializerTable> serializers, ILossPolicy
 
         var payload = Serialize(value, serializer);
         losses?.Admits(value, payload, serializer);
-        return payload;
+
+        // Applications also read these values as bytes, so a value is stamped only if its members do not show its shape.
+        return value is not null && TypeShape.Of(serializer) is { IsAmbiguous: true } shape
+            ? new StampedJson(payload, shape.Hash, Rest: default).ToBytes()
+            : payload;
     }
 
     private IHybridCacheSerializer<T> SerializerOf<T>() => (_serializers ??= serializers()).Get<T>();

@@ -96,6 +96,7 @@ internal sealed class ClusterHybridCache : HybridCache
             return;
         }
 
+        var handlesFailure = _scope.Settings.IgnoresFailedWrites;
         try
         {
             if (settings.WritesCluster)
@@ -103,10 +104,16 @@ internal sealed class ClusterHybridCache : HybridCache
                 // An object that expires at once still replaces the current object, so the entry is removed.
                 await (
                     settings.Lifetime > 0
-                        ? _store.SetAsync(request.Name, packed.Bytes, request.Remaining, cancellationToken)
+                        ? _store.SetAsync(request.Name, packed.Bytes, request.Remaining, isStrict: handlesFailure, cancellationToken)
                         : new ValueTask(_store.RemoveAsync(request.Name, cancellationToken))
                 ).ConfigureAwait(false);
             }
+        }
+        catch (Exception exception) when (handlesFailure)
+        {
+            // Microsoft's cache logs every exception of its backend, cancellation included, and keeps the object in its local cache.
+            _store.ReportIgnoredWrite(exception);
+            request = request.AsLocalOnly();
         }
         catch (TaskCanceledException) when (cancellationToken.IsCancellationRequested)
         {

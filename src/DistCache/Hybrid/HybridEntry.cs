@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using DistCache.Entries;
+using DistCache.Serialization;
 
 namespace DistCache.Hybrid;
 
@@ -10,7 +11,8 @@ namespace DistCache.Hybrid;
 /// <code>
 /// 0    1   0xD8, which begins no text
 /// 1    1   the format, 1
-/// 2    1   1 there is an object, 2 it is null, 4 it is a placeholder, 8 its writer has asked the loss policy, 16 it has an origin
+/// 2    1   1 there is an object, 2 it is null, 4 it is a placeholder, 8 its writer has asked the loss policy, 16 it has an origin,
+///          32 it is stamped
 /// 3    8   the clock when its factory started, to compare with the removals of its tags
 /// 11   8   for how many milliseconds it is fresh
 /// 19   8   for how many it is kept after that
@@ -18,7 +20,7 @@ namespace DistCache.Hybrid;
 /// 35   4   the node that has the claim
 /// 39   2   the number n of tags
 /// 41   8n  their hashes. With flag 16 the last one is the origin, which release 0.2 takes for a tag that is never removed
-/// …        the serialized object
+/// …        the serialized object. With flag 32 a chain of <see cref="StampedJson"/>, one for each shape of the type
 /// </code>
 /// </summary>
 internal readonly record struct HybridEntry
@@ -32,7 +34,10 @@ internal readonly record struct HybridEntry
     private const byte PlaceholderFlag = 4;
     private const byte CheckedFlag = 8;
     private const byte OriginFlag = 16;
+    private const byte StampedFlag = 32;
     private const int HeadBytes = 41;
+
+    private readonly ReadOnlyMemory<byte> _selected;
 
     /// <summary>The version of the entry, for the next change.</summary>
     public EntryVersion Version { get; init; }
@@ -55,6 +60,9 @@ internal readonly record struct HybridEntry
 
     /// <summary>The object was admitted by a loss policy, which release 0.2 does not have.</summary>
     public bool IsChecked { get; init; }
+
+    /// <summary>The payload says for which shapes it was written: see <see cref="EntryShapes"/>.</summary>
+    public bool IsStamped { get; init; }
 
     public ulong StartedAt { get; init; }
 
@@ -80,6 +88,16 @@ internal readonly record struct HybridEntry
     public ReadOnlyMemory<byte> Tags { get; init; }
 
     public ReadOnlyMemory<byte> Payload { get; init; }
+
+    /// <summary>The part of the payload that a serializer reads: the first object, unless another one was selected.</summary>
+    public ReadOnlyMemory<byte> Content
+    {
+        get =>
+            !_selected.IsEmpty ? _selected
+            : IsStamped ? StampedJson.Read(Payload).Json
+            : Payload;
+        init => _selected = value;
+    }
 
     /// <summary>For how many more milliseconds the object is fresh; negative once it is expired.</summary>
     public long FreshFor => Remaining == Expiration.Never ? Expiration.Never : Remaining - Staleness;
@@ -108,6 +126,7 @@ internal readonly record struct HybridEntry
             IsNull = (head[2] & NullFlag) != 0,
             IsPlaceholder = (head[2] & PlaceholderFlag) != 0,
             IsChecked = (head[2] & CheckedFlag) != 0,
+            IsStamped = (head[2] & StampedFlag) != 0,
             StartedAt = BinaryPrimitives.ReadUInt64LittleEndian(head[3..]),
             Lifetime = BinaryPrimitives.ReadInt64LittleEndian(head[11..]),
             Staleness = BinaryPrimitives.ReadInt64LittleEndian(head[19..]),
@@ -133,6 +152,7 @@ internal readonly record struct HybridEntry
             | (IsPlaceholder ? PlaceholderFlag : 0)
             | (IsChecked ? CheckedFlag : 0)
             | (hasOrigin ? OriginFlag : 0)
+            | (IsStamped ? StampedFlag : 0)
         );
         BinaryPrimitives.WriteUInt64LittleEndian(head[3..], StartedAt);
         BinaryPrimitives.WriteInt64LittleEndian(head[11..], Lifetime);

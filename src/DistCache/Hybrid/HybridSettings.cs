@@ -19,6 +19,9 @@ internal sealed record HybridSettings(TimeSpan Expiration)
     /// <summary>A longer serialized object stays in the process that made it. The node's own limit applies too.</summary>
     public long MaximumPayloadBytes { get; init; } = long.MaxValue;
 
+    /// <summary>See <see cref="HybridOptions.IgnoreFailedWrites"/>. The cache of a source never ignores a failure.</summary>
+    public bool IgnoresFailedWrites { get; init; }
+
     /// <summary>
     /// Completes the options of a call, as Microsoft's cache does. Flags replace the default ones and are not added to them.
     /// </summary>

@@ -16,6 +16,7 @@ namespace DistCache.Hybrid;
 /// <param name="clusterTags">Knows the removed tags.</param>
 /// <param name="topology">Says whether the holder of a claim is still a member.</param>
 /// <param name="plain">The node's cache, for writes that need no condition.</param>
+/// <param name="strict">The same cache, whose failed writes always throw.</param>
 /// <param name="observer">Counts the calls of the application.</param>
 /// <param name="objects">Bounds the objects that the caches keep.</param>
 /// <param name="time">The clock of lifetimes.</param>
@@ -26,6 +27,7 @@ internal sealed class HybridStore(
     ClusterTags clusterTags,
     ITopology topology,
     IBufferDistributedCache plain,
+    IBufferDistributedCache strict,
     OperationObserver observer,
     ObjectMemory objects,
     TimeProvider time,
@@ -39,10 +41,14 @@ internal sealed class HybridStore(
     private static readonly TimeSpan ReportInterval = TimeSpan.FromMinutes(1);
 
     private readonly ConcurrentDictionary<Type, LogThrottle> _serializerFailures = new();
+    private readonly ConcurrentDictionary<Type, bool> _reloadedTypes = new();
+    private readonly LogThrottle _ignoredWrites = new(ReportInterval, time);
 
     public HybridOptions Options { get; } = options.Hybrid;
 
     public OperationObserver Observer { get; } = observer;
+
+    public int MaximumValueBytes => options.Memory.MaximumValueBytes;
 
     public ClusterTags Tags => clusterTags;
 
@@ -71,6 +77,20 @@ internal sealed class HybridStore(
     /// <summary>Returns a log throttle for each type, so that a type that keeps failing does not hide the others.</summary>
     public LogThrottle SerializerFailuresOf(Type type) =>
         _serializerFailures.GetOrAdd(type, static (_, time) => new(ReportInterval, time), time);
+
+    /// <summary>True only at the first call for each type.</summary>
+    public bool IsFirstReloadOf(Type type) => _reloadedTypes.TryAdd(type, true);
+
+    public void ReportIgnoredWrite(Exception? exception)
+    {
+        if (_ignoredWrites.TryPass())
+        {
+            Log.HybridWriteIgnored(logger, exception);
+        }
+    }
+
+    /// <summary>Whether the node with this number is a live member.</summary>
+    public bool IsMember(uint node) => topology.Current.LiveMembers.Any(member => member.Record.Identity.Origin == node);
 
     /// <summary>Returns a hybrid clock value that is higher than every value this node has seen.</summary>
     public ulong NextMoment() => entries.Clock.Next();
@@ -184,7 +204,7 @@ internal sealed class HybridStore(
         var (claimant, now) = (entry.Claimant, entries.Clock.Current >> HybridClock.CounterBits);
         return entry.Claim != 0
             && now - Math.Min(now, entry.Version.Clock >> HybridClock.CounterBits) < Claim.LeaseOf(Options).TotalMilliseconds
-            && topology.Current.LiveMembers.Any(member => member.Record.Identity.Origin == claimant);
+            && IsMember(claimant);
     }
 
     /// <summary>Stores or removes an entry if the present one has the expected version; default for none.</summary>
@@ -224,11 +244,15 @@ internal sealed class HybridStore(
     /// <summary>Repeats an attempt in the background until it returns true, or the time is over.</summary>
     public void Retry(TimeSpan within, Func<Task<bool>> attempt) => entries.Retry(nameof(Claim), within, attempt);
 
-    public ValueTask SetAsync(string key, ReadOnlyMemory<byte> value, long milliseconds, CancellationToken cancellationToken)
+    public ValueTask SetAsync(string key, ReadOnlyMemory<byte> value, long milliseconds, CancellationToken cancellationToken) =>
+        SetAsync(key, value, milliseconds, isStrict: false, cancellationToken);
+
+    /// <summary>A strict write throws if it fails, whatever <see cref="ReplicationOptions.OnWriteFailure"/> says.</summary>
+    public ValueTask SetAsync(string key, ReadOnlyMemory<byte> value, long milliseconds, bool isStrict, CancellationToken cancellationToken)
     {
         // A lifetime that exceeds the range of TimeSpan never expires.
         var lifetime = milliseconds < TimeSpan.MaxValue.TotalMilliseconds ? TimeSpan.FromMilliseconds(milliseconds) : TimeSpan.MaxValue;
-        return plain.SetAsync(
+        return (isStrict ? strict : plain).SetAsync(
             key,
             new ReadOnlySequence<byte>(value),
             new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = lifetime },

@@ -142,12 +142,17 @@ internal sealed class Lookup<T>(
         }
         else
         {
-            if (!settings.ReadsCluster || fresh is not { } entry || !FactoryRequest<T>.TryRead(scope, serializer, entry, out value))
+            if (
+                !settings.ReadsCluster
+                || fresh is not { } held
+                || EntryShapes.Select(scope, serializer, held, settings.RunsFactory, out var mayKeep) is not { } entry
+                || !FactoryRequest<T>.TryRead(scope, serializer, entry, out value)
+            )
             {
                 return false;
             }
 
-            if (settings.WritesLocally)
+            if (settings.WritesLocally && mayKeep)
             {
                 scope.Objects.KeepRead(key, value, entry, settings.LocalLifetime, trust, before);
             }

@@ -91,7 +91,7 @@ internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, lo
         HybridEntry.Read(stored, default, 0) switch
         {
             { HasObject: true, IsNull: true } => (default, "The cached value is null."),
-            { HasObject: true } entry => (entry.Payload, null),
+            { HasObject: true } entry => (entry.Content, null),
             { IsPlaceholder: true } => (default, "The object is kept only in the local caches."),
             { Claim: not 0 } => (default, "A factory is creating the object."),
 

@@ -49,8 +49,15 @@ internal sealed class JsonFormat
 
     public IHybridCacheSerializer<T> CreateSerializer<T>() => new Serializer<T>(_plain, _forEntities ?? _plain);
 
-    private sealed class Serializer<T>(JsonSerializerOptions writing, JsonSerializerOptions reading) : IHybridCacheSerializer<T>
+    private sealed class Serializer<T>(JsonSerializerOptions writing, JsonSerializerOptions reading)
+        : IHybridCacheSerializer<T>,
+            IShapedSerializer
     {
+        private readonly Lazy<TypeShape?> _shape = new(() => ShapeBuilder.Build(typeof(T), writing));
+
+        public TypeShape? Shape => _shape.Value;
+
+        /// <summary>Reads the first JSON value, and ignores what follows it in a <see cref="StampedJson"/>.</summary>
         public T Deserialize(ReadOnlySequence<byte> source)
         {
             var reader = new Utf8JsonReader(source, new JsonReaderOptions { MaxDepth = reading.MaxDepth });

@@ -23,6 +23,9 @@ internal interface ILossPolicy
 
     /// <summary>Whether callers may be given a value that was stored by a node of release 0.2, which does not check round trips.</summary>
     bool AdmitsUnchecked(Type type);
+
+    /// <summary>Whether a caller without a factory may be given a value that fits the shape of its type this well.</summary>
+    bool AdmitsShape(Type type, ShapeFit fit);
 }
 
 /// <summary>Stores every value, and warns once of each type that loses data.</summary>
@@ -37,6 +40,7 @@ internal sealed class LossWarning(ILogger logger) : ILossPolicy
     private const int SampleInterval = 32;
 
     private readonly ConcurrentDictionary<Type, Checks> _checks = new();
+    private readonly ConcurrentDictionary<Type, bool> _changedTypes = new();
 
     public bool Admits<T>(T value, ReadOnlyMemory<byte> payload, IHybridCacheSerializer<T> serializer)
     {
@@ -61,6 +65,16 @@ internal sealed class LossWarning(ILogger logger) : ILossPolicy
     public bool Refuses(Type type, Exception exception) => false;
 
     public bool AdmitsUnchecked(Type type) => true;
+
+    public bool AdmitsShape(Type type, ShapeFit fit)
+    {
+        if (fit == ShapeFit.Other && _changedTypes.TryAdd(type, true))
+        {
+            Log.ChangedTypeReturned(logger, type);
+        }
+
+        return true;
+    }
 
     private sealed class Checks
     {
@@ -106,6 +120,9 @@ internal sealed class LossRefusal(string source, IReadOnlySet<string> mayBeLost,
 
     public bool AdmitsUnchecked(Type type) =>
         !Volatile.Read(ref _hasWarned) && !_hasHiddenMember.GetOrAdd(type, RoundTrip.HasHiddenMember, mayBeLost);
+
+    /// <summary>A read in a transaction has no factory, but loads the row after a miss.</summary>
+    public bool AdmitsShape(Type type, ShapeFit fit) => fit == ShapeFit.Same;
 
     private void WarnOnce(DataLoss loss)
     {

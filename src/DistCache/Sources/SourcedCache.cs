@@ -25,12 +25,16 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     // How many keys of one call are read concurrently. Each read may need a database connection.
     private const int ManyAtOnce = 16;
 
+    // How many pending values of another shape one read waits for. The writes of a busy key may never stop coming.
+    private const int MaximumWaitsForSave = 3;
+
     private static readonly HybridCacheEntryOptions OnlyCached = new() { Flags = HybridCacheEntryFlags.DisableUnderlyingData };
 
     private readonly string _name;
     private readonly HybridCache _cache;
     private readonly CachedRows _rows;
     private readonly IHybridCacheSerializer<TValue> _serializer;
+    private readonly PendingValues<TValue> _pending;
     private readonly SourceCalls<TKey, TValue> _calls;
     private readonly SourceWrite _write;
     private readonly FrozenSet<string> _mayBeLost;
@@ -45,6 +49,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         HybridCache cache,
         CachedRows rows,
         IHybridCacheSerializer<TValue> serializer,
+        PendingValues<TValue> pending,
         SourceCalls<TKey, TValue> calls,
         Func<SaveRecord, ForgetValue, SourceWriter> makeWriter
     )
@@ -53,7 +58,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         (_name, _cache, _rows, _serializer, _calls, _write) = (name, cache, rows, serializer, calls, options.Write);
         _mayBeLost = options.MayBeLost.ToFrozenSet(StringComparer.Ordinal);
         _entryOptions = new HybridCacheEntryOptions { Expiration = options.Expiration };
-        _time = time;
+        (_time, _pending) = (time, pending);
         _writer = makeWriter(SaveRecordAsync, ForgetCachedAsync);
         var missedKeys = new MissedKeys(FillAsync, options.SaveTimeout, time);
         _makeWrites = transaction => new(source, transaction, _writer, ForgetCachedAsync, missedKeys);
@@ -218,7 +223,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         var writes = _transactions.GetValueOrDefault(transaction);
         if (writes is not null && writes.TryGetDeferred(text, out var deferred))
         {
-            return Deserialize(deferred);
+            return _pending.Deserialize(deferred);
         }
 
         if (writes?.HasChanged(text) == true)
@@ -300,9 +305,32 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         try
         {
             // Look for a record whatever the write strategy is, because another node may use write-behind.
-            if (await _writer.FindAsync(text, cancellationToken).ConfigureAwait(false) is { Task: not SourceTask.Forget } record)
+            for (
+                var waits = 0;
+                await _writer.FindAsync(text, cancellationToken).ConfigureAwait(false) is { Task: not SourceTask.Forget } record;
+                waits++
+            )
             {
-                return record.Task == SourceTask.Delete ? null : Deserialize(record.Value);
+                var (value, isLossless) =
+                    record.Task == SourceTask.Delete
+                        ? (null, true)
+                        : await _pending
+                            .ReadAsync(record.Value, () => LoadRowAsync(key, transaction, cancellationToken))
+                            .ConfigureAwait(false);
+                if (isLossless)
+                {
+                    return value;
+                }
+
+                // The caller may write the value back, which would replace the pending members that this build cannot read.
+                if (
+                    waits == MaximumWaitsForSave
+                    || !await _writer.WaitForSaveAsync(text, record.Value, cancellationToken).ConfigureAwait(false)
+                )
+                {
+                    _pending.ReportIncompleteRead();
+                    return value;
+                }
             }
         }
         catch (DistCacheUnavailableException) when (_write != SourceWrite.Behind)
@@ -420,7 +448,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         }
 
         return loss is null
-            ? bytes.WrittenMemory
+            ? _pending.Stamp(bytes.WrittenMemory)
             : throw new InvalidOperationException(
                 $"Nothing was written to \"{_name}\", because write-behind saves a deserialized copy of the value, and {loss} "
                     + "If the database does not need a member, add it to SourceOptions.MayBeLost. "
@@ -429,18 +457,18 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             );
     }
 
-    private TValue? Deserialize(ReadOnlyMemory<byte>? value) =>
-        value is { } bytes ? _serializer.Deserialize(new ReadOnlySequence<byte>(bytes)) : null;
-
     // Writes what this node or another one has recorded. On another thread, since the application's code may block it.
     private Task SaveRecordAsync(string text, ReadOnlyMemory<byte>? bytes, CacheVersion version, CancellationToken cancellationToken) =>
         _time.RunAsync(
-            () =>
+            async () =>
             {
-                var value = bytes is null
-                    ? null
-                    : Deserialize(bytes) ?? throw new InvalidOperationException($"The serializer has read a value of \"{_name}\" as null.");
-                return WriteDatabaseAsync(SourceKey<TKey>.Parse(text), value, version, cancellationToken);
+                var key = SourceKey<TKey>.Parse(text);
+                var value = bytes is { } pending
+                    ? await _pending
+                        .ReadForSaveAsync(pending, () => LoadRowAsync(key, transaction: null, cancellationToken))
+                        .ConfigureAwait(false)
+                    : null;
+                await WriteDatabaseAsync(key, value, version, cancellationToken).ConfigureAwait(false);
             },
             CancellationToken.None
         );

@@ -293,6 +293,19 @@ internal sealed class MixedFeatureTests : IDisposable
     }
 
     [Test]
+    public Task Objects_OfEitherRelease_AreReadByTheOther_AlsoBesideAnotherShape() =>
+        ForEachDirectionAndKeyAsync(
+            async (from, to, key) =>
+            {
+                await CallAsync(from, Post, $"shapes/write/{key}");
+                Assert.That(await CallAsync(to, Post, $"shapes/read/{key}"), Is.EqualTo("Friday Friday Friday"));
+                Assert.That(await CallAsync(NewServer, Post, $"shapes/stock/{key}/7"), Is.EqualTo("7"));
+                Assert.That(await CallAsync(OldServer, Post, $"shapes/read/{key}"), Is.EqualTo("Friday Friday Friday"));
+                Assert.That(await CallAsync(NewClient, Post, $"shapes/stock/{key}/8"), Is.EqualTo("7"));
+            }
+        );
+
+    [Test]
     public async Task Tool_OfThisBuild_SaysThatTheOldServerMayStop()
     {
         var command = $"may-stop --node {Cluster.NameOf(OldServer)} --wait 50s --strict --cluster cluster-tests";

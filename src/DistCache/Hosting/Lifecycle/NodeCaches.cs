@@ -68,6 +68,7 @@ internal sealed class NodeCaches
                 tags,
                 engine.Topology,
                 plain.For(use),
+                Strict.For(use),
                 new OperationObserver(use, hotKeys),
                 objects,
                 seams.LifetimeTime,
@@ -138,6 +139,7 @@ internal sealed class NodeCaches
         }
 
         var records = Items.RecordsWithPrefix($"{name}{SourceRecord.EndOfName}");
+        var pending = new PendingValues<TValue>(source, serializers.Get<TValue>(), _sourceStore.Options.ReloadChangedTypes);
         var cache = new SourcedCache<TKey, TValue>(
             source with
             {
@@ -146,8 +148,18 @@ internal sealed class NodeCaches
             CreateSourceCache(name, mayBeLost, serializers),
             new CachedRows(_sourceStore, PrefixOfSource(name)),
             serializers.Get<TValue>(),
+            pending,
             calls,
-            (save, forget) => new SourceWriter(source, records, records.IsAbsentAsync, save, forget, () => AbandonedWrites.Self)
+            (save, forget) =>
+                new SourceWriter(
+                    source,
+                    records,
+                    records.IsAbsentAsync,
+                    save,
+                    forget,
+                    () => AbandonedWrites.Self,
+                    record => _sourceStore.IsMember(record.Writer) && pending.IsForeign(record.Value)
+                )
         );
         _sources.Enqueue(cache);
         return cache;

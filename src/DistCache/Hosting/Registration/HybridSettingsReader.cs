@@ -36,6 +36,7 @@ internal static class HybridSettingsReader
             Flags = entry?.Flags ?? HybridCacheEntryFlags.None,
             MaximumKeyLength = limitsKeys ? options.MaximumKeyLength : int.MaxValue,
             MaximumPayloadBytes = limitsPayloads ? options.MaximumPayloadBytes : long.MaxValue,
+            IgnoresFailedWrites = own.IgnoreFailedWrites,
         };
     }
 

@@ -58,6 +58,9 @@ internal sealed class Claim
     /// <summary>See <see cref="Borrow"/>. Its holder may only call <see cref="StoreAsync"/>.</summary>
     public bool IsBorrowed { get; private init; }
 
+    /// <summary>The milliseconds since the claim was taken or borrowed.</summary>
+    public long Passed => (long)_store.Time.GetElapsedTime(_readAt).TotalMilliseconds;
+
     /// <summary>How long a claim counts without a renewal.</summary>
     public static TimeSpan LeaseOf(HybridOptions options) => options.MaximumWait / 2;
 
@@ -192,8 +195,6 @@ internal sealed class Claim
         var kept = old with { Claim = 0, Claimant = 0, Lifetime = fresh, Staleness = Math.Max(0, remaining - fresh) };
         return TryReplaceAsync(kept.ToBytes(), remaining);
     }
-
-    private long Passed => (long)_store.Time.GetElapsedTime(_readAt).TotalMilliseconds;
 
     /// <summary>Builds the value and the lifetime of the claimed entry. The freshness of an old object is not extended.</summary>
     private (ReadOnlyMemory<byte> Value, long Milliseconds) Present(bool isClaimed = true)

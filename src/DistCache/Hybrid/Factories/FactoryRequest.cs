@@ -5,6 +5,7 @@ using System.Reflection;
 using System.Runtime.CompilerServices;
 using DistCache.Diagnostics;
 using DistCache.Entries;
+using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
@@ -38,6 +39,16 @@ internal sealed record FactoryRequest<T>(
     /// <summary>For how many milliseconds the entry lives.</summary>
     public long Remaining => Expiration.AddSaturated(Settings.Lifetime, (long)Scope.Store.Options.StaleIfError.TotalMilliseconds);
 
+    /// <summary>The same request for an object that stays out of the cluster.</summary>
+    public FactoryRequest<T> AsLocalOnly() =>
+        this with
+        {
+            Settings = Settings with { Flags = Settings.Flags | HybridCacheEntryFlags.DisableDistributedCacheWrite },
+        };
+
+    /// <summary>The entry with its object for this shape of the type; null if it has only objects of other shapes.</summary>
+    public HybridEntry? Select(in HybridEntry entry) => EntryShapes.Select(Scope, Serializer, entry, canLoad: true, out _);
+
     /// <summary>
     /// Deserializes the object of an entry. Returns false if there is no object, or if it cannot be read, for example because its type has
     /// changed. The factory then runs again.
@@ -58,7 +69,7 @@ internal sealed record FactoryRequest<T>(
                 entry.IsNull
                 || (
                     (entry.IsChecked || scope.Losses.AdmitsUnchecked(typeof(T)))
-                    && TryRead(scope.Store, serializer, entry.Payload, out value)
+                    && TryRead(scope.Store, serializer, entry.Content, out value)
                 )
             );
     }
@@ -107,7 +118,8 @@ internal sealed record FactoryRequest<T>(
             Tags = Tags,
         };
         var writer = new ArrayBufferWriter<byte>();
-        (head with { HasObject = true, IsChecked = true, IsNull = value is null }).WriteHead(writer);
+        var shape = value is null ? null : TypeShape.Of(Serializer);
+        (head with { HasObject = true, IsStamped = shape is not null, IsChecked = true, IsNull = value is null }).WriteHead(writer);
         try
         {
             if (value is not null)
@@ -120,18 +132,24 @@ internal sealed record FactoryRequest<T>(
             return PackedObject.WithPlaceholder(head, serialized: null);
         }
 
+        if (shape is not null)
+        {
+            StampedJson.WriteStamp(shape.Hash, writer);
+        }
+
         var entry = HybridEntry.Read(writer.WrittenMemory, default, Remaining);
+        var content = entry.Content;
         var isReadAgain = Settings.WritesCluster || (Settings.WritesLocally && !IsShared);
-        if (isReadAgain && !Scope.Losses.Admits(value, entry.Payload, Serializer))
+        if (isReadAgain && !Scope.Losses.Admits(value, content, Serializer))
         {
             return PackedObject.WithPlaceholder(head, serialized: null);
         }
 
-        if (Settings.WritesCluster && entry.Payload.Length > Scope.Settings.MaximumPayloadBytes)
+        if (Settings.WritesCluster && content.Length > Scope.Settings.MaximumPayloadBytes)
         {
             if (Scope.Store.LargeObjects.TryPass())
             {
-                Log.PayloadTooLarge(Scope.Store.Logger, typeof(T), entry.Payload.Length, Scope.Settings.MaximumPayloadBytes);
+                Log.PayloadTooLarge(Scope.Store.Logger, typeof(T), content.Length, Scope.Settings.MaximumPayloadBytes);
             }
 
             return PackedObject.WithPlaceholder(head, entry);
@@ -165,7 +183,14 @@ internal sealed record FactoryRequest<T>(
     {
         if (Settings.WritesLocally && packed.Serialized is { } serialized)
         {
-            Scope.Objects.KeepMade(Key, value, serialized, Settings.WritesCluster ? packed.Stored : null, Settings.LocalLifetime);
+            Scope.Objects.KeepMade(
+                Key,
+                value,
+                serialized,
+                Settings.WritesCluster ? packed.Stored : null,
+                Settings.LocalLifetime,
+                packed.IsLeftOut
+            );
         }
         else if (Settings.WritesCluster)
         {
@@ -180,10 +205,13 @@ internal sealed record FactoryRequest<T>(
 
 /// <summary>An object that is ready to be stored.</summary>
 /// <param name="Serialized">The entry from which callers deserialize their own instances; null if the loss policy forbids that.</param>
-/// <param name="Stored">The entry for the cluster: the same one, or a placeholder.</param>
+/// <param name="Stored">The entry for the cluster: the same one, a placeholder, or one that has objects of other shapes.</param>
 /// <param name="Bytes">The value of <paramref name="Stored"/>.</param>
 internal sealed record PackedObject(HybridEntry? Serialized, HybridEntry Stored, ReadOnlyMemory<byte> Bytes)
 {
+    /// <summary>The object is too large to join those of other shapes. Their entry stays as it is, and serves as its placeholder.</summary>
+    public bool IsLeftOut { get; init; }
+
     public static PackedObject WithPlaceholder(in HybridEntry head, HybridEntry? serialized)
     {
         var placeholder = head with { IsPlaceholder = true };

@@ -1,6 +1,8 @@
 using System.Runtime.ExceptionServices;
 using DistCache.Diagnostics;
+using DistCache.Entries;
 using DistCache.Protocol;
+using DistCache.Serialization;
 
 namespace DistCache.Hybrid;
 
@@ -25,6 +27,9 @@ internal sealed class ObjectMaker<T>(
 
     /// <summary>While a node of release 0.1 is a member there are no claims, and each node stores its own object.</summary>
     private bool _storesWithoutClaim;
+
+    /// <summary>The cluster has failed to answer the read or to take the claim, so the object cannot be stored.</summary>
+    private bool _hasClusterFailed;
 
     /// <param name="held">The present entry.</param>
     /// <param name="isKnown">False if the entry was not read, or if no node has answered.</param>
@@ -59,13 +64,20 @@ internal sealed class ObjectMaker<T>(
                 if (claim is not null || outcome != ChangeOutcome.NotExpected)
                 {
                     _storesWithoutClaim = outcome == ChangeOutcome.NotUpgraded;
+                    _hasClusterFailed = claim is null && !_storesWithoutClaim;
                     return await MakeAsync(claim, held).ConfigureAwait(false);
                 }
             }
 
             var (before, read) = (_scope.Objects.Peek(request.Key), flight.BeginRead());
             (isKnown, held) = await _store.TryReadAsync(request.EntryKey, abandoned).ConfigureAwait(false);
-            if (readsCluster && held is { } found && _scope.IsFresh(found) && request.TryRead(found, out var value))
+            if (
+                readsCluster
+                && held is { } latest
+                && _scope.IsFresh(latest)
+                && request.Select(latest) is { } found
+                && request.TryRead(found, out var value)
+            )
             {
                 if (request.Settings.WritesLocally)
                 {
@@ -76,6 +88,7 @@ internal sealed class ObjectMaker<T>(
             }
         }
 
+        _hasClusterFailed = !isKnown;
         return await MakeAsync(claim: null, held).ConfigureAwait(false);
     }
 
@@ -172,8 +185,10 @@ internal sealed class ObjectMaker<T>(
             // Reuse the current placeholder: a new one would invalidate the objects that other processes keep under it.
             var hasPlaceholder =
                 settings.ReadsCluster && packed.Stored.IsPlaceholder && claim is { IsBorrowed: true } && held is { IsPlaceholder: true };
-            packed = hasPlaceholder ? packed with { Stored = held!.Value } : packed;
-            isStored = hasPlaceholder || await TryStoreAsync(packed.Bytes, final.Remaining, claim).ConfigureAwait(false);
+            packed = hasPlaceholder ? packed with { Stored = held!.Value } : JoinOtherShapes(packed, claim, held);
+            isStored =
+                hasPlaceholder
+                || (!packed.IsLeftOut && await TryStoreAsync(packed.Bytes, packed.Stored.Remaining, claim).ConfigureAwait(false));
         }
 
         if (!isStored)
@@ -182,13 +197,50 @@ internal sealed class ObjectMaker<T>(
             await ReleaseAsync(claim).ConfigureAwait(false);
         }
 
+        if (packed is not null && _hasClusterFailed && _scope.Settings.IgnoresFailedWrites)
+        {
+            _store.ReportIgnoredWrite(exception: null);
+            final = final.AsLocalOnly();
+        }
+
         // A caller that does not read the cluster keeps its object locally even if a concurrent factory prevented storing it.
-        if (packed is not null && (isStored || !settings.WritesCluster || !settings.ReadsCluster))
+        if (packed is not null && (isStored || packed.IsLeftOut || !final.Settings.WritesCluster || !settings.ReadsCluster))
         {
             flight.Keep(final, value, packed);
         }
 
         return new Made<T>(value, packed?.Serialized, IsRefused: packed is { Serialized: null });
+    }
+
+    /// <summary>
+    /// Keeps the fresh objects that this caller could not use. A factory that is meant to replace a fresh object keeps none.
+    /// </summary>
+    private PackedObject JoinOtherShapes(PackedObject packed, Claim? claim, HybridEntry? held)
+    {
+        if (flight.IsRefresh || !request.Settings.ReadsCluster || claim is null || held is not { } old || packed.Serialized is not { } made)
+        {
+            return packed;
+        }
+
+        old = old.Remaining == Expiration.Never ? old : old with { Remaining = old.Remaining - claim.Passed };
+        if (
+            !_scope.IsFresh(old)
+            || TypeShape.Of(request.Serializer) is not { } shape
+            || EntryShapes.Join(old, made, shape) is not { } joined
+            || !_scope.IsFresh(joined)
+        )
+        {
+            return packed;
+        }
+
+        var bytes = joined.ToBytes();
+        return packed.Stored.IsPlaceholder || bytes.Length > _store.MaximumValueBytes
+            ? packed with
+            {
+                Stored = old with { Tags = joined.Tags },
+                IsLeftOut = true,
+            }
+            : new PackedObject(made, joined, bytes);
     }
 
     private async ValueTask<bool> TryStoreAsync(ReadOnlyMemory<byte> bytes, long milliseconds, Claim? claim)
@@ -211,7 +263,7 @@ internal sealed class ObjectMaker<T>(
     {
         await ReleaseAsync(claim).ConfigureAwait(false);
         var mayFallBack = request.Settings.ReadsCluster && !abandoned.IsCancellationRequested && HasUnremovedObject(held);
-        if (!mayFallBack || !request.TryRead(held!.Value, out var old))
+        if (!mayFallBack || request.Select(held!.Value) is not { } stale || !request.TryRead(stale, out var old))
         {
             ExceptionDispatchInfo.Throw(failure);
             return null!;
@@ -222,7 +274,7 @@ internal sealed class ObjectMaker<T>(
             Log.FactoryFailed(_store.Logger, failure);
         }
 
-        return new Made<T>(old, held);
+        return new Made<T>(old, stale);
     }
 
     private static Task ReleaseAsync(Claim? claim) => claim is { IsBorrowed: false } ? claim.ReleaseAsync() : Task.CompletedTask;

@@ -113,7 +113,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         )
         {
             var end = Deadline.In(Math.Min(lifetime, entry.FreshFor), store.Time);
-            var kept = Describe(key, value, entry, entry, entry.Payload, end) with
+            var kept = Describe(key, value, entry, entry, entry.Content, end) with
             {
                 Ticket = entry.Ticket,
                 TrustEnd = TrustEndOf(end, trustMilliseconds),
@@ -132,14 +132,15 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
     /// <param name="serialized">The object as an entry.</param>
     /// <param name="stored">What the cluster has for it: the same entry or a placeholder. Null if the object is local only.</param>
     /// <param name="lifetime">For how many milliseconds it may be kept.</param>
-    public void KeepMade<T>(string key, T value, in HybridEntry serialized, in HybridEntry? stored, long lifetime)
+    /// <param name="isLeftOut">The stored entry has only objects of other shapes.</param>
+    public void KeepMade<T>(string key, T value, in HybridEntry serialized, in HybridEntry? stored, long lifetime, bool isLeftOut)
     {
         var bytes = BytesOf(key, serialized);
-        var isOnlyCopy = stored is not { HasObject: true };
+        var isOnlyCopy = stored is not { HasObject: true } || isLeftOut;
         if (lifetime > 0 && (isOnlyCopy ? bytes <= store.Objects.SizeLimit : store.Objects.MayKeepCopy(bytes)))
         {
             // The serializer's buffer may be twice as long as what it holds.
-            var (end, payload) = (Deadline.In(lifetime, store.Time), FactoryRequest<T>.IsShared ? [] : serialized.Payload.ToArray());
+            var (end, payload) = (Deadline.In(lifetime, store.Time), FactoryRequest<T>.IsShared ? [] : serialized.Content.ToArray());
             var kept = Describe(key, value, serialized, stored ?? serialized, payload, end);
             store.Objects.Add(stored is null ? kept with { IsLocalOnly = true, TrustEnd = end } : kept);
             return;

@@ -20,7 +20,7 @@ internal enum SourceTask : byte
 /// The entry of an unfinished write. It is replicated as any other, but neither expires nor is evicted, so that another node can finish
 /// what this one began.
 /// <code>
-/// task (1) │ the writing node (4, little-endian) │ the value, serialized
+/// task (1) │ the writing node (4, little-endian) │ the value, serialized. Our JSON is followed by its stamp and notes: see StampedJson
 /// </code>
 /// </summary>
 internal readonly record struct SourceRecord(SourceTask Task, uint Writer, ReadOnlyMemory<byte> Value)

@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Guarding;
+using DistCache.Hybrid;
 
 namespace DistCache.Sources;
 
@@ -32,13 +33,15 @@ internal delegate ValueTask ForgetValue(string key, CancellationToken cancellati
 /// <param name="save">Writes to the database.</param>
 /// <param name="forget">Removes a value from the cache.</param>
 /// <param name="self">The number that identifies this node in records.</param>
+/// <param name="isForItsWriter">Whether a record has a value of another shape, and its writer is still a member.</param>
 internal sealed class SourceWriter(
     SourceContext source,
     IDistCache records,
     Func<string, ValueTask<bool>> isAbsent,
     SaveRecord save,
     ForgetValue forget,
-    Func<uint> self
+    Func<uint> self,
+    Func<SourceRecord, bool> isForItsWriter
 )
 {
     /// <summary>How often a write-through tries to replace a record that nodes which write behind keep changing.</summary>
@@ -48,6 +51,11 @@ internal sealed class SourceWriter(
     /// How often a stopping node asks for a lock, in three quarters of a second. A dead holder's lock lasts longer than the host waits.
     /// </summary>
     private const int LockAttemptsAtStop = 5;
+
+    /// <summary>
+    /// For how many attempts, about nine minutes, a value of another shape is left to its writer. The writer may have lost track of it.
+    /// </summary>
+    private const int RetriesLeftToWriter = 60;
 
     /// <summary>How long a caller waits for a save whose token is cancelled. A driver needs one round trip to cancel a command.</summary>
     private static readonly TimeSpan TimeToCancel = TimeSpan.FromSeconds(1);
@@ -60,6 +68,9 @@ internal sealed class SourceWriter(
 
     /// <summary>When a node first looks for the record of a write-behind that threw.</summary>
     private static readonly TimeSpan FirstLookForRecord = TimeSpan.FromSeconds(2);
+
+    /// <summary>How long a read waits for the save of a value that it cannot convert. A healthy database needs milliseconds.</summary>
+    private static readonly TimeSpan LongestWaitForSave = TimeSpan.FromSeconds(1);
 
     private readonly LogThrottle _lateSaves = new(TimeSpan.FromMinutes(1), source.Time);
     private readonly LogThrottle _uncachedValues = new(TimeSpan.FromMinutes(1), source.Time);
@@ -85,6 +96,25 @@ internal sealed class SourceWriter(
     /// <summary>The last write of the key that the database may not have yet; null if there is none.</summary>
     public async ValueTask<SourceRecord?> FindAsync(string key, CancellationToken cancellationToken) =>
         await records.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false) is { } item ? SourceRecord.Read(item.Value) : null;
+
+    /// <summary>Waits a moment for a pending value to be saved or replaced. False if the key still has that value.</summary>
+    public async ValueTask<bool> WaitForSaveAsync(string key, ReadOnlyMemory<byte> value, CancellationToken cancellationToken)
+    {
+        var (wait, began) = (new ClaimWait(source.Time), source.Time.GetTimestamp());
+        while (LongestWaitForSave - source.Time.GetElapsedTime(began) is { Ticks: > 0 } left)
+        {
+            await wait.PauseAsync(left, cancellationToken).ConfigureAwait(false);
+            if (
+                await FindAsync(key, cancellationToken).ConfigureAwait(false) is not { } record
+                || !record.Value.Span.SequenceEqual(value.Span)
+            )
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
 
     /// <summary>Returns when the cluster has the value; the database gets it afterwards. A null value deletes the row.</summary>
     public async ValueTask WriteBehindAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken cancellationToken)
@@ -387,6 +417,12 @@ internal sealed class SourceWriter(
         if (held is null && record.Task == SourceTask.Forget)
         {
             // The holder may still be writing through, and needs the record if it dies.
+            return false;
+        }
+
+        if (record.Task == SourceTask.Save && record.Writer != self() && finish.Retries < RetriesLeftToWriter && isForItsWriter(record))
+        {
+            // The writer keeps trying too, and needs no conversion.
             return false;
         }
 

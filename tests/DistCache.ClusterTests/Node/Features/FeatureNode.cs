@@ -24,6 +24,7 @@ internal static class FeatureNode
         var builder = VisitorNode.CreateBuilder(configuration);
         CoordinationCommands.AddTo(builder);
         FactoryRoutes.AddTo(builder.Services);
+        ShapeRoutes.AddTo(builder.Services);
         FileTable.AddTo(builder);
         builder.Services.AddSingleton<MetricTotals>().AddAuthorization().AddDistCacheDistributedLock().AddSignalR().AddDistCache();
 
@@ -31,6 +32,7 @@ internal static class FeatureNode
         app.MapHub<FarmHub>(FarmHub.Path);
         app.MapDelete("/sign-ins/{user}", (DistCacheSignIns signIns, string user) => signIns.EndAllAsync(user));
         FactoryRoutes.Map(app);
+        ShapeRoutes.Map(app);
         MapUpdates(app);
         MapMessages(app);
         MapLockProvider(app);

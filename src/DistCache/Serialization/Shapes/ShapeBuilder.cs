@@ -1,0 +1,158 @@
+using System.Buffers.Binary;
+using System.Globalization;
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+
+namespace DistCache.Serialization;
+
+/// <summary>
+/// Derives a <see cref="TypeShape"/> from the metadata of System.Text.Json, which source generation provides too. The hash is taken of a
+/// description without class names, member order or collection types, because changing those changes no data. Stored values carry the
+/// hash, so a release that changes the description makes every application reload its objects.
+/// </summary>
+internal sealed class ShapeBuilder
+{
+    private readonly JsonSerializerOptions _options;
+    private readonly Dictionary<Type, (int Number, ValueShape Shape)> _seen = [];
+    private readonly StringBuilder _description = new();
+    private bool _hasObjects;
+    private bool _isAmbiguous;
+
+    private ShapeBuilder(JsonSerializerOptions options) => _options = options;
+
+    /// <summary>Null for a type that contains neither objects nor enums, and for a type that the options cannot serialize.</summary>
+    public static TypeShape? Build(Type type, JsonSerializerOptions options)
+    {
+        var builder = new ShapeBuilder(options);
+        var root = builder.Add(Nullable.GetUnderlyingType(type) ?? type);
+        var hash = BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(Encoding.UTF8.GetBytes(builder._description.ToString())));
+        return builder._hasObjects || builder._isAmbiguous
+            ? new TypeShape(root, Math.Max(hash, 1), builder._isAmbiguous, options.MaxDepth)
+            : null;
+    }
+
+    private ValueShape Add(Type type, JsonConverter? converter = null)
+    {
+        if (Nullable.GetUnderlyingType(type) is { } underlying)
+        {
+            _description.Append('?');
+            return Add(underlying, converter);
+        }
+
+        var info = converter is null ? FindMetadata(type) : null;
+        if (info is null or { Kind: JsonTypeInfoKind.None })
+        {
+            return AddLeaf(type, converter ?? info?.Converter);
+        }
+
+        if (_seen.TryGetValue(type, out var seen))
+        {
+            _description.Append('#').Append(seen.Number);
+            return seen.Shape;
+        }
+
+        var shape = new ValueShape { IsDictionary = info.Kind == JsonTypeInfoKind.Dictionary };
+        if (info.Kind == JsonTypeInfoKind.Object || info.PolymorphismOptions is not null || !(type.IsArray || Members.IsOfFramework(type)))
+        {
+            _seen[type] = (_seen.Count, shape);
+        }
+
+        _description.Append(info.Kind).Append('(');
+        if (info.Kind == JsonTypeInfoKind.Object)
+        {
+            AddMembers(info, shape);
+        }
+        else
+        {
+            shape.Element = Add(info.ElementType!);
+        }
+
+        AddDerived(info.PolymorphismOptions, shape);
+        _description.Append(')');
+        return shape;
+    }
+
+    private JsonTypeInfo? FindMetadata(Type type)
+    {
+        try
+        {
+            return _options.GetTypeInfo(type);
+        }
+        catch (Exception)
+        {
+            // The serializer throws the same exception if a value needs this type, and its callers report that.
+            return null;
+        }
+    }
+
+    private ValueShape AddLeaf(Type type, JsonConverter? converter)
+    {
+        var isCustom = converter is not null && !Members.IsOfFramework(converter.GetType());
+        _description.Append(isCustom ? converter!.GetType().Name : "").Append(':');
+        if (!type.IsEnum)
+        {
+            var isInteger = Type.GetTypeCode(type) is >= TypeCode.SByte and <= TypeCode.UInt64;
+            _description.Append(isInteger ? "integer" : type.Name);
+            return new ValueShape();
+        }
+
+        _isAmbiguous = true;
+        foreach (var name in Enum.GetNames(type).Order(StringComparer.Ordinal))
+        {
+            _description.Append(name).Append('=').Append(ValueNotes.NumberOf(type, name)).Append(',');
+        }
+
+        // A converter's numbers need not be those of the enum.
+        return new ValueShape { EnumType = isCustom ? null : type };
+    }
+
+    private void AddMembers(JsonTypeInfo info, ValueShape shape)
+    {
+        _hasObjects = true;
+        shape.Members = new(_options.PropertyNameCaseInsensitive ? StringComparer.OrdinalIgnoreCase : StringComparer.Ordinal);
+        shape.HasExtensionData = info.Properties.Any(static property => property.IsExtensionData);
+        var written = info.Properties.Where(static property => property is { Get: not null, IsExtensionData: false });
+        foreach (var property in written.OrderBy(static property => property.Name, StringComparer.Ordinal))
+        {
+            _description.Append('"').Append(property.Name).Append('"');
+            var member = new MemberShape(
+                Add(property.PropertyType, property.CustomConverter),
+                MayBeOmitted(property),
+                IsNullable(property.PropertyType)
+            );
+            shape.Members[property.Name] = member;
+            _isAmbiguous |= member.MayBeOmitted;
+        }
+    }
+
+    private bool MayBeOmitted(JsonPropertyInfo property) =>
+        property.ShouldSerialize is not null
+        || (property.Set is null && (_options.IgnoreReadOnlyProperties || _options.IgnoreReadOnlyFields))
+        || _options.DefaultIgnoreCondition == JsonIgnoreCondition.WhenWritingDefault
+        || (
+#pragma warning disable SYSLIB0020 // Applications may still set the obsolete option.
+            (_options.DefaultIgnoreCondition == JsonIgnoreCondition.WhenWritingNull || _options.IgnoreNullValues)
+#pragma warning restore SYSLIB0020
+            && IsNullable(property.PropertyType)
+        );
+
+    private static bool IsNullable(Type type) => !type.IsValueType || Nullable.GetUnderlyingType(type) is not null;
+
+    private void AddDerived(JsonPolymorphismOptions? polymorphism, ValueShape shape)
+    {
+        shape.Discriminator = polymorphism?.TypeDiscriminatorPropertyName;
+        var named = (polymorphism?.DerivedTypes ?? [])
+            .Where(static derived => derived.TypeDiscriminator is not null)
+            .Select(static derived =>
+                (Name: Convert.ToString(derived.TypeDiscriminator, CultureInfo.InvariantCulture)!, derived.DerivedType)
+            );
+        foreach (var (name, type) in named.OrderBy(static derived => derived.Name, StringComparer.Ordinal))
+        {
+            _description.Append('|').Append(shape.Discriminator).Append('=').Append(name);
+            shape.Derived[name] = Add(type);
+        }
+    }
+}

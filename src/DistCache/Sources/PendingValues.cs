@@ -1,0 +1,100 @@
+using System.Buffers;
+using System.Text.Json;
+using DistCache.Diagnostics;
+using DistCache.Serialization;
+using Microsoft.Extensions.Caching.Hybrid;
+
+namespace DistCache.Sources;
+
+/// <summary>
+/// Writes and reads the values of write-behind records. A pending value of another shape cannot be loaded again, because the database does
+/// not have it yet. So it is converted: see <see cref="ShapeConversion"/>.
+/// </summary>
+/// <param name="source">What the classes of the source share.</param>
+/// <param name="serializer">The serializer of the values.</param>
+/// <param name="converts">False if a value of another shape is deserialized as it is.</param>
+internal sealed class PendingValues<TValue>(SourceContext source, IHybridCacheSerializer<TValue> serializer, bool converts)
+    where TValue : class
+{
+    private readonly LogThrottle _partialSaves = new(TimeSpan.FromMinutes(1), source.Time);
+    private readonly LogThrottle _olderReads = new(TimeSpan.FromMinutes(1), source.Time);
+
+    /// <summary>Adds to a serialized value what other builds need to convert it.</summary>
+    public ReadOnlyMemory<byte> Stamp(ReadOnlyMemory<byte> serialized) =>
+        TypeShape.Of(serializer) is { } shape
+            ? new StampedJson(serialized, shape.Hash, ValueNotes.Write(serialized, shape)).ToBytes()
+            : serialized;
+
+    /// <summary>Whether the value was written for another shape of its type.</summary>
+    public bool IsForeign(ReadOnlyMemory<byte> bytes) =>
+        converts && TypeShape.Of(serializer)?.Judge(StampedJson.Read(bytes)) == ShapeFit.Other;
+
+    /// <summary>
+    /// The value for a caller, and whether it has all that was written. If the value cannot be converted, the caller gets the row.
+    /// </summary>
+    public async ValueTask<(TValue? Value, bool IsLossless)> ReadAsync(ReadOnlyMemory<byte> bytes, Func<ValueTask<TValue?>> loadRow)
+    {
+        if (!IsForeign(bytes))
+        {
+            return (Deserialize(bytes), true);
+        }
+
+        var row = await loadRow().ConfigureAwait(false);
+        var conversion = Convert(bytes, row);
+        try
+        {
+            return conversion.Obstacle is null ? (Deserialize(conversion.Json), conversion.Surplus is null) : (row, false);
+        }
+        catch (JsonException)
+        {
+            // A member has another type now.
+            return (row, false);
+        }
+    }
+
+    /// <summary>Reports that a caller has got a value that is not lossless.</summary>
+    public void ReportIncompleteRead()
+    {
+        if (_olderReads.TryPass())
+        {
+            Log.PendingValueReadInPart(source.Logger, source.Name, typeof(TValue));
+        }
+    }
+
+    /// <summary>The value for the database.</summary>
+    /// <exception cref="InvalidOperationException">The value cannot be converted, and so must stay pending.</exception>
+    public async ValueTask<TValue> ReadForSaveAsync(ReadOnlyMemory<byte> bytes, Func<ValueTask<TValue?>> loadRow)
+    {
+        var conversion = IsForeign(bytes) ? Convert(bytes, await loadRow().ConfigureAwait(false)) : null;
+        if (conversion?.Obstacle is { } obstacle)
+        {
+            throw new InvalidOperationException(
+                $"A value of \"{source.Name}\" was written for another shape of {typeof(TValue)}, and stays pending: {obstacle}. "
+                    + "Write the key again, or deploy a class that can read the value."
+            );
+        }
+
+        if (conversion?.Surplus is { } surplus && _partialSaves.TryPass())
+        {
+            Log.PendingMemberUnknown(source.Logger, source.Name, surplus, typeof(TValue));
+        }
+
+        return Deserialize(conversion?.Json ?? bytes)
+            ?? throw new InvalidOperationException($"The serializer has read a value of \"{source.Name}\" as null.");
+    }
+
+    /// <summary>Reads a value of this build's shape.</summary>
+    public TValue? Deserialize(ReadOnlyMemory<byte>? value) =>
+        value is { } bytes ? serializer.Deserialize(new ReadOnlySequence<byte>(bytes)) : null;
+
+    private ShapeConversion Convert(ReadOnlyMemory<byte> bytes, TValue? row)
+    {
+        var stored = new ArrayBufferWriter<byte>();
+        if (row is not null)
+        {
+            serializer.Serialize(row, stored);
+        }
+
+        return ShapeConversion.Run(StampedJson.Read(bytes), TypeShape.Of(serializer)!, stored.WrittenMemory);
+    }
+}
