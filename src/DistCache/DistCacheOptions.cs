@@ -35,6 +35,11 @@ public sealed class DistCacheOptions
     public bool Strict { get; set; }
 
     /// <summary>
+    /// Whether the node warns once that a copy of the host's container without <c>AddDistCacheTenant</c> shares all keys. Default: true.
+    /// </summary>
+    public bool WarnOfSharedKeys { get; set; } = true;
+
+    /// <summary>
     /// The one secret of the application: at least 32 random bytes in Base64 or hexadecimal, as <c>openssl rand -base64 32</c> prints them.
     /// It must be the same on all instances. <c>Cluster.SharedSecret</c> and <c>DataProtection.Secret</c> derive from it by default.
     /// </summary>

@@ -25,6 +25,9 @@ public sealed class DistCacheCluster
     private readonly MessageBus _bus;
     private readonly MessageCalls _messages;
 
+    // Stands before each channel and each watched key; empty for the host.
+    private readonly string _tenantPrefix;
+
     // The number of view updates whose event has not finished yet. The first update queues the work item that raises the events.
     private readonly GuardedJob _raiseViewChanged;
     private int _viewUpdates;
@@ -36,7 +39,8 @@ public sealed class DistCacheCluster
         RepairPart repair,
         RestartPart restart,
         MessagingPart messaging,
-        MessageCalls messages
+        MessageCalls messages,
+        string tenantPrefix = ""
     )
     {
         _context = context;
@@ -47,6 +51,8 @@ public sealed class DistCacheCluster
         _save = restart.Save;
         _bus = messaging.Bus;
         _messages = messages;
+        _tenantPrefix = tenantPrefix;
+        ForTenant = prefix => new(context, gate, locks, repair, restart, messaging, messages, prefix);
         _raiseViewChanged = new GuardedJob(RaiseWhileStale);
         context.Routing.RoutingChanged += QueueViewChanged;
     }
@@ -60,6 +66,9 @@ public sealed class DistCacheCluster
 
     /// <summary>The current view. A node without peers is its only member.</summary>
     public ClusterView View => new(_context.Routing.Current);
+
+    // Creates the same cluster with the channels and keys of a tenant. The result lives as long as the node.
+    internal Func<string, DistCacheCluster> ForTenant { get; }
 
     /// <summary>
     /// Checks whether this node could stop or crash now without a loss of entries. Call it before the next step of a rolling restart.
@@ -92,6 +101,7 @@ public sealed class DistCacheCluster
     public async Task<bool> ForgetAsync(string nodeName, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(nodeName);
+        ThrowIfTenant(nameof(ForgetAsync));
         if (!NodeName.TryParse(nodeName, out var name))
         {
             throw new ArgumentException(
@@ -131,6 +141,7 @@ public sealed class DistCacheCluster
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public async Task SaveAsync(CancellationToken cancellationToken = default)
     {
+        ThrowIfTenant(nameof(SaveAsync));
         await _gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
         var problem = _save is { } save ? await save.SaveAllAsync(cancellationToken).ConfigureAwait(false) : ClusterSave.NoFolder.Problem;
         if (problem is not null)
@@ -155,7 +166,7 @@ public sealed class DistCacheCluster
     /// <exception cref="DistCacheUnavailableException">This node has stopped, or cannot start.</exception>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public ValueTask PublishAsync(string channel, ReadOnlyMemory<byte> message, CancellationToken cancellationToken = default) =>
-        _messages.PublishAsync(channel, message, cancellationToken);
+        _messages.PublishAsync(FullName(channel), message, cancellationToken);
 
     /// <summary>Sends a message to the subscribers on one member, which may be this node, with at-most-once delivery.</summary>
     /// <remarks>Completes when the member has received the message, not when its subscribers have handled it.</remarks>
@@ -176,7 +187,7 @@ public sealed class DistCacheCluster
         string channel,
         ReadOnlyMemory<byte> message,
         CancellationToken cancellationToken = default
-    ) => _messages.SendAsync(nodeName, channel, message, cancellationToken);
+    ) => _messages.SendAsync(nodeName, FullName(channel), message, cancellationToken);
 
     /// <summary>
     /// Sends a request to the asynchronous subscribers on one member, which may be this node, and waits until one of them calls
@@ -205,7 +216,7 @@ public sealed class DistCacheCluster
         ReadOnlyMemory<byte> message,
         TimeSpan timeout,
         CancellationToken cancellationToken = default
-    ) => _messages.RequestAsync(nodeName, channel, message, timeout, cancellationToken);
+    ) => _messages.RequestAsync(nodeName, FullName(channel), message, timeout, cancellationToken);
 
     /// <summary>
     /// Receives the messages that any node publishes on a channel, or sends to this node, from now on. If a published message may have been
@@ -227,7 +238,7 @@ public sealed class DistCacheCluster
     {
         ArgumentNullException.ThrowIfNull(received);
         ArgumentNullException.ThrowIfNull(missed);
-        var subscription = _bus.Subscribe(channel, received, missed);
+        var subscription = _bus.Subscribe(FullName(channel), received, missed);
         JoinAsync().Forget();
         return subscription;
     }
@@ -252,7 +263,7 @@ public sealed class DistCacheCluster
     {
         ArgumentNullException.ThrowIfNull(received);
         ArgumentNullException.ThrowIfNull(missed);
-        var subscription = _bus.Subscribe(channel, received, missed);
+        var subscription = _bus.Subscribe(FullName(channel), received, missed);
         JoinAsync().Forget();
         return subscription;
     }
@@ -276,7 +287,7 @@ public sealed class DistCacheCluster
     {
         ArgumentNullException.ThrowIfNull(changed);
         ArgumentNullException.ThrowIfNull(missed);
-        var subscription = _bus.Watch(prefix, changed, missed);
+        var subscription = _bus.Watch(FullName(prefix), key => changed(key[_tenantPrefix.Length..]), missed);
         JoinAsync().Forget();
         return subscription;
     }
@@ -292,6 +303,17 @@ public sealed class DistCacheCluster
 
     internal Task<byte[]?> TryRequestAsync(NodeIdentity to, string channel, byte[] message, Action? unheard) =>
         _messages.TryRequestAsync(to, channel, message, unheard);
+
+    // Null stays null, so that the usual check reports it.
+    private string FullName(string name) => name is null ? null! : _tenantPrefix + name;
+
+    private void ThrowIfTenant(string method)
+    {
+        if (_tenantPrefix.Length > 0)
+        {
+            throw new InvalidOperationException($"{method} concerns all tenants. Call it on the host's DistCacheCluster.");
+        }
+    }
 
     // Starts the node for a subscriber, as the first use of the cache does.
     private async Task JoinAsync()

@@ -12,7 +12,7 @@ namespace DistCache.Caches;
 /// <param name="inner">Does the operations.</param>
 /// <param name="gate">Knows whether the node has joined.</param>
 /// <param name="ignored">Logs the failures of sets and refreshes; null if failures throw.</param>
-/// <param name="prefix">The key prefix of a keyed cache.</param>
+/// <param name="prefix">The key prefix of a keyed cache or a tenant.</param>
 /// <param name="use">The kind of use under which the operations are counted.</param>
 internal sealed class InstrumentedCache(
     DistributedCache inner,
@@ -27,6 +27,9 @@ internal sealed class InstrumentedCache(
 
     /// <summary>The locks that callers on this node hold.</summary>
     public int HeldLocks => Volatile.Read(ref _heldLocks);
+
+    /// <summary>Null for the whole cache.</summary>
+    public string? Prefix => prefix;
 
     /// <summary>True for nearly every operation, which is then only counted.</summary>
     private bool IsDirect => gate.IsOpen && !Operation.IsObserved;

@@ -34,6 +34,7 @@ public static class DistCacheDashboardExtensions
         configure?.Invoke(options);
         var node = endpoints.ServiceProvider.GetService<NodeEntrance>()
             ?? throw new InvalidOperationException("There is no DistCache node to show: call builder.AddDistCache().");
+        node.ThrowIfTenant(nameof(MapDistCacheDashboard));
         var (inspector, rights) = (new EntryInspector(node), new ViewerRights(options, endpoints.ServiceProvider));
         var live = new LiveEndpoint(new DashboardFeed(node, TimeProvider.System, node.Logger, options.ShowKeys));
         var searches = new SearchEndpoints(new ClusterSearch(node, TimeProvider.System), inspector, rights, options.ShowKeys);

@@ -1,5 +1,6 @@
 using System.Text;
 using DistCache.Diagnostics;
+using DistCache.Entries;
 using DistCache.Storage;
 using Microsoft.Extensions.Logging;
 
@@ -43,12 +44,16 @@ internal sealed class ProtectedPrefixes : IProtectedPrefixes
     {
         // A further part of a long response has the response's key, followed by the byte 01 and a number.
         var name = new KeyName(key is [1, ..] && key.LastIndexOf((byte)1) is > 0 and var part ? key[..part] : key);
-        var inKeyedCache = WithoutPrefixOfKeyedCache(key);
+        var inTenant = TenantKeys.WithoutTenant(key);
+        var inKeyedCache = WithoutPrefixOfKeyedCache(inTenant);
         var isMatch = false;
         for (var i = 0; i < _prefixes.Length; i++)
         {
             // After the first match, test only the prefixes that still wait for theirs.
-            if (!(isMatch && _hasMatched[i]) && (name.Matches(_prefixes[i]) || inKeyedCache.StartsWith(_prefixes[i])))
+            if (
+                !(isMatch && _hasMatched[i])
+                && (name.Matches(_prefixes[i]) || inTenant.StartsWith(_prefixes[i]) || inKeyedCache.StartsWith(_prefixes[i]))
+            )
             {
                 isMatch = true;
                 if (!_hasMatched[i])

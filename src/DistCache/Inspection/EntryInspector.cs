@@ -87,6 +87,11 @@ internal sealed class EntryInspector(NodeEntrance node)
 
         DemandCluster();
         string[] scopes = cache is null ? [KeySpaces.Hybrid.Text, KeySpaces.OutputPage.Text] : [$"{KeySpaces.KeyedHybrid.Text}{cache}:"];
+        if (cache?.StartsWith(TenantKeys.Mark, StringComparison.Ordinal) == true)
+        {
+            scopes = [.. scopes, $"{KeySpaces.OutputPage.Text}{cache}:"];
+        }
+
         Log.OperatorRemovesTag(node.Logger, OnOneLine(caller), cache is null ? "HybridCache and the output cache" : "a keyed HybridCache");
         return node.Tags.RemoveAsync([.. scopes.Select(scope => HybridStore.TagOf(scope, tag))], CancellationToken.None);
     }

@@ -24,7 +24,7 @@ internal static class SecretEntries
             && MayBeSession(key)
             && (
                 GuidKeys.HasSessionFormat(read.Value.Span)
-                || (read.Remaining.Window > 0 && (GuidKeys.ShapeOf(key) == KeyShape.Guid || !Utf8.IsValid(read.Value.Span)))
+                || (read.Remaining.Window > 0 && (GuidKeys.IsOnlyGuid(key) || !Utf8.IsValid(read.Value.Span)))
             )
         );
 

@@ -22,7 +22,7 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
 
     public async ValueTask<byte[]?> GetAsync(string key, CancellationToken cancellationToken)
     {
-        var name = PageEntries.NameOf(key);
+        var name = entries.NameOf(key);
         var value = await ReadAsync(key, name, cancellationToken).ConfigureAwait(false)
             ?? await HandleMissAsync(key, name).ConfigureAwait(false);
         return value?.ToArray();
@@ -31,7 +31,7 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
     public async ValueTask<bool> TryGetAsync(string key, PipeWriter destination, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(destination);
-        var name = PageEntries.NameOf(key);
+        var name = entries.NameOf(key);
         var value = await ReadAsync(key, name, cancellationToken).ConfigureAwait(false)
             ?? await HandleMissAsync(key, name).ConfigureAwait(false);
         if (value is null)
@@ -62,7 +62,7 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
         CancellationToken cancellationToken
     )
     {
-        var name = PageEntries.NameOf(key);
+        var name = entries.NameOf(key);
         var now = hybrid.NextMoment();
         var startedAt = CurrentRequest.Find(requests, key, now)?.TakeStart(name, now) ?? now;
         try

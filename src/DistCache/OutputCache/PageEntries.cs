@@ -14,7 +14,13 @@ namespace DistCache.OutputCache;
 /// <param name="cache">Writes the entries.</param>
 /// <param name="read">Reads an entry without recording an operation.</param>
 /// <param name="hybrid">Knows the removed tags.</param>
-internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, CancellationToken, Task<byte[]?>> read, HybridStore hybrid)
+/// <param name="tenantPrefix">Separates the keys and tags of a tenant; empty for the host.</param>
+internal sealed class PageEntries(
+    IBufferDistributedCache cache,
+    Func<string, CancellationToken, Task<byte[]?>> read,
+    HybridStore hybrid,
+    string tenantPrefix = ""
+)
 {
     /// <summary>A longer key, of a request with a long address for example, is replaced by its hash.</summary>
     private const int LongestKey = 512;
@@ -22,14 +28,16 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
     /// <summary>Each further part begins with the response's id.</summary>
     private const int PartBytes = PeerLimits.MaximumValueBytes - sizeof(long);
 
+    private readonly string _prefix = KeySpaces.OutputPage.Text + tenantPrefix;
+
     /// <summary>The tag that each response has.</summary>
-    private static readonly ulong Everything = HybridStore.TagOf(KeySpaces.OutputPage.Text, HybridStore.Everything);
+    private readonly ulong _everything = HybridStore.TagOf(KeySpaces.OutputPage.Text + tenantPrefix, HybridStore.Everything);
 
     /// <summary>The key of the entry that has the value with this key.</summary>
-    public static string NameOf(string key)
+    public string NameOf(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
-        return KeySpaces.OutputPage.Text + (key.Length <= LongestKey && IsWellFormed(key) ? key : HashOf(key));
+        return _prefix + (key.Length <= LongestKey && IsWellFormed(key) ? key : HashOf(key));
     }
 
     public static string HashOf(string text) => Convert.ToHexString(SHA256.HashData(MemoryMarshal.AsBytes(text.AsSpan())));
@@ -45,7 +53,7 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
         {
             await hybrid.Tags.LearnRemovalsAsync(cancellationToken).ConfigureAwait(false);
             var value = await read(name, cancellationToken).ConfigureAwait(false);
-            if (OutputCacheHeader.TryRead(value) is not { } header || hybrid.IsRemoved(header.StartedAt, header.Tags.Span, Everything))
+            if (OutputCacheHeader.TryRead(value) is not { } header || hybrid.IsRemoved(header.StartedAt, header.Tags.Span, _everything))
             {
                 operation?.Found(false);
                 return null;
@@ -94,11 +102,10 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
         await cache
             .SetAsync(name, Segment.Join((header with { FurtherParts = parts }).ToBytes(), first), options, cancellationToken)
             .ConfigureAwait(false);
-        return !hybrid.IsRemoved(startedAt, header.Tags.Span, Everything);
+        return !hybrid.IsRemoved(startedAt, header.Tags.Span, _everything);
     }
 
-    public Task RemoveTagAsync(string tag) =>
-        hybrid.RemoveTagsAsync([HybridStore.TagOf(KeySpaces.OutputPage.Text, tag)], CancellationToken.None);
+    public Task RemoveTagAsync(string tag) => hybrid.RemoveTagsAsync([HybridStore.TagOf(_prefix, tag)], CancellationToken.None);
 
     /// <summary>The key of an entry is UTF-8, which has no form for half of a surrogate pair.</summary>
     private static bool IsWellFormed(string key) =>
@@ -106,7 +113,7 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
 
     private static string NameOf(string name, int part) => $"{name}\u0001{part}";
 
-    private static byte[] Encode(ReadOnlyMemory<string> tags)
+    private byte[] Encode(ReadOnlyMemory<string> tags)
     {
         string[] distinct = [.. tags.ToArray().Distinct()];
         if (Array.Exists(distinct, static tag => tag is null))
@@ -115,7 +122,7 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
         }
 
         return distinct.Length <= OutputCacheHeader.MaximumTags
-            ? HybridStore.EncodeTags(KeySpaces.OutputPage.Text, distinct)
+            ? HybridStore.EncodeTags(_prefix, distinct)
             : throw new ArgumentException(
                 $"The value has {distinct.Length} tags; at most {OutputCacheHeader.MaximumTags} are allowed. "
                     + $"Use fewer tags that each cover more.",

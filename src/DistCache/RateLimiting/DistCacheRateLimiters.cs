@@ -15,7 +15,12 @@ public sealed class DistCacheRateLimiters
 {
     private readonly PartitionTable _table;
 
+    // Zero for the host. It is no part of the partition key, which a client may choose.
+    private readonly UInt128 _tenantHash;
+
     internal DistCacheRateLimiters(PermitSource source) => _table = new PartitionTable(source);
+
+    private DistCacheRateLimiters(PartitionTable table, UInt128 tenantHash) => (_table, _tenantHash) = (table, tenantHash);
 
     /// <summary>
     /// Takes permits from a partition's bucket, all or none. The call does not wait for the bucket to refill: a refused lease has the
@@ -37,7 +42,7 @@ public sealed class DistCacheRateLimiters
         limit.CheckCount(permitCount);
         return cancellationToken.IsCancellationRequested
             ? ValueTask.FromCanceled<RateLimitLease>(cancellationToken)
-            : _table.Get(PartitionId.Of(limit, partitionKey), limit).AcquireAsync(permitCount, cancellationToken);
+            : _table.Get(IdOf(limit, partitionKey), limit).AcquireAsync(permitCount, cancellationToken);
     }
 
     /// <summary>
@@ -49,7 +54,7 @@ public sealed class DistCacheRateLimiters
     public RateLimiter Create(DistCacheRateLimit limit, string? partitionKey = null)
     {
         ArgumentNullException.ThrowIfNull(limit);
-        return new PartitionLimiter(_table, limit, PartitionId.Of(limit, partitionKey), isTransient: false);
+        return new PartitionLimiter(_table, limit, IdOf(limit, partitionKey), isTransient: false);
     }
 
     /// <summary>
@@ -61,7 +66,15 @@ public sealed class DistCacheRateLimiters
     public RateLimitPartition<string> GetPartition(DistCacheRateLimit limit, string? partitionKey)
     {
         ArgumentNullException.ThrowIfNull(limit);
-        var id = PartitionId.Of(limit, partitionKey);
+        var id = IdOf(limit, partitionKey);
         return new RateLimitPartition<string>(id.ToString(), _ => new PartitionLimiter(_table, limit, id, isTransient: true));
+    }
+
+    internal DistCacheRateLimiters ForTenant(string prefix) => new(_table, PartitionId.HashName(prefix));
+
+    private PartitionId IdOf(DistCacheRateLimit limit, string? partitionKey)
+    {
+        var id = PartitionId.Of(limit, partitionKey);
+        return id with { Hash = id.Hash ^ _tenantHash };
     }
 }

@@ -3,6 +3,7 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.SignalR;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Integrations.Tests;
@@ -31,6 +32,10 @@ internal static class ServiceList
         ["AddDistCacheRedisPort(String)"] = static app => app.Services.AddDistCacheRedisPort($"127.0.0.1:{FreePorts.Take()}"),
         ["AddDistCacheRedisPort(IConfigurationSection)"] = static app =>
             app.Services.AddDistCacheRedisPort(app.Configuration.GetSection("Redis")),
+        ["AddDistCacheSession"] = static app => app.Services.AddDistCacheSession(),
+
+        // A tenant must leave the host's services as they are.
+        ["AddDistCacheTenant"] = static app => new ServiceCollection().Add(app.Services).AddDistCacheTenant("red"),
         ["AddDistCacheTicketStore"] = static app => app.Services.AddDistCacheTicketStore(),
         ["AddKeyedDistCache"] = static app => app.Services.AddKeyedDistCache("catalog", "catalog:"),
         ["AddKeyedDistCacheHybridCache"] = static app => app.Services.AddKeyedDistCacheHybridCache("catalog"),

@@ -334,7 +334,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
 
     private HybridStore Hybrid => _instances[0].Services.GetRequiredService<Node>().Caches.Hybrid;
 
-    private byte[] ClaimKey => Hybrid.TryEncode(RenderCoordinator.ClaimNameOf(PageEntries.NameOf(PageKey)))!;
+    private byte[] ClaimKey => Hybrid.TryEncode(RenderCoordinator.ClaimNameOf($"\u0001output:{PageKey}"))!;
 
     private int Waiting => _instances.Sum(static instance => ((OutputCacheStore)Site.StoreOf(instance)).Renders.Waiting);
 

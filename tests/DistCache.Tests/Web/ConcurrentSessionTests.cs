@@ -20,6 +20,9 @@ internal sealed class ConcurrentSessionTests
         UseSession,
         OwnCache,
         ForeignCache,
+
+        /// <summary><c>AddDistCacheSession</c> beneath <c>UseSession</c>.</summary>
+        Service,
     }
 
     [SetUp]
@@ -35,7 +38,8 @@ internal sealed class ConcurrentSessionTests
 
         var keys = await OverlapAsync(app, first: "+user", slow: "wait,+late", meanwhile: "clear");
 
-        Assert.That(keys, Is.EqualTo(setup == Setup.UseSession ? "late" : ""));
+        // Beneath UseSession the first use reads the session, and here that follows the Clear.
+        Assert.That(keys, Is.EqualTo(setup is Setup.UseSession or Setup.Service ? "late" : ""));
     }
 
     [TestCase("+a", "+b,wait", "+c", "a b c")]
@@ -60,6 +64,10 @@ internal sealed class ConcurrentSessionTests
     {
         await using var own = await StartAsync(Setup.OwnCache);
         Assert.That(await OverlapAsync(own, first, slow, meanwhile), Is.EqualTo(expected));
+
+        _gate = new Gate();
+        await using var service = await StartAsync(Setup.Service);
+        Assert.That(await OverlapAsync(service, first, $"load,{slow}", meanwhile), Is.EqualTo(expected));
 
         _gate = new Gate();
         await using var foreign = await StartAsync(Setup.ForeignCache);
@@ -175,6 +183,11 @@ internal sealed class ConcurrentSessionTests
             services =>
             {
                 services.AddSession().AddSingleton<TimeProvider>(_clock);
+                if (setup == Setup.Service)
+                {
+                    services.AddDistCacheSession();
+                }
+
                 if (setup == Setup.ForeignCache)
                 {
                     services.AddSingleton<IDistributedCache>(
@@ -182,7 +195,7 @@ internal sealed class ConcurrentSessionTests
                     );
                 }
             },
-            app => Map(app, isPlain: setup == Setup.UseSession)
+            app => Map(app, isPlain: setup is Setup.UseSession or Setup.Service)
         );
 
     private void Map(WebApplication app, bool isPlain)

@@ -59,8 +59,11 @@ internal static class GuidKeys
             return IsGuid(key[^GuidLength..]) ? Protection.Certain : Protection.None;
         }
 
-        return key.Length == GuidLength && IsGuid(key) ? Protection.Presumed : Protection.None;
+        return IsOnlyGuid(key) ? Protection.Presumed : Protection.None;
     }
+
+    /// <summary>Whether the key is nothing but a GUID, apart from the prefix of a tenant.</summary>
+    public static bool IsOnlyGuid(ReadOnlySpan<byte> key) => TenantKeys.WithoutTenant(key) is { Length: GuidLength } own && IsGuid(own);
 
     /// <summary>Whether a value, or its first <see cref="SessionHeadBytes"/> bytes, has the format of a session.</summary>
     public static bool HasSessionFormat(ReadOnlySpan<byte> value) => value.Length >= SessionHeadBytes && value.StartsWith(SessionStart);

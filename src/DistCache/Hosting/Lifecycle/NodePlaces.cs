@@ -15,6 +15,8 @@ internal sealed class NodePlaces(IServiceCollection registrations)
     private readonly ConditionalWeakTable<HostBuilderContext, NodePlace> _others = [];
     private HostBuilderContext? _firstContext;
 
+    public IServiceCollection Registrations => registrations;
+
     public NodePlace Of(IServiceProvider services) =>
         services.GetService<HostBuilderContext>() is not { } context
         || (Interlocked.CompareExchange(ref _firstContext, context, null) ?? context) == context

@@ -149,7 +149,7 @@ internal sealed class NodeService(NodeShare share, NodeLife node, IServiceProvid
         {
             try
             {
-                scope.ServiceProvider.GetService<IDistributedCache>();
+                DirectFeature.WarnIfDecorated(services, scope.ServiceProvider.GetService<IDistributedCache>());
             }
             catch (Exception exception) when (!(exception is OptionsValidationException && IsStrict)) { }
         }

@@ -25,8 +25,14 @@ internal sealed class NodeShare : INodeShare, IAsyncDisposable, IDisposable
         (Services, _place) = (services, services.GetRequiredService<NodePlaces>().Of(services));
         Scopes = services.GetRequiredService<IServiceScopeFactory>();
         Logger = (services.GetService<ILoggerFactory>() ?? NullLoggerFactory.Instance).CreateLogger("DistCache");
+        (Tenant, Options) = (Tenant.Of(services), services.GetRequiredService<IOptions<DistCacheOptions>>());
         var host = _place.Host;
-        var isOfHost = host is not null && services.GetServices<IConfigureOptions<HostOptions>>().Contains(host);
+
+        // A tenant may have the host's singletons, and the claim among them.
+        var isOfHost =
+            host is not null
+            && (Tenant is null || Tenant == Tenant.Of(host.Services))
+            && services.GetServices<IConfigureOptions<HostOptions>>().Contains(host);
         if (!isOfHost)
         {
             // The host's settings apply, even if a copy is the first to use the cache.
@@ -39,6 +45,10 @@ internal sealed class NodeShare : INodeShare, IAsyncDisposable, IDisposable
         {
             TryHost();
         }
+        else if (Tenant is null && _place.HostShare is not null)
+        {
+            Shared.WarnOfSharedKeys();
+        }
     }
 
     public IServiceProvider Services { get; }
@@ -48,6 +58,11 @@ internal sealed class NodeShare : INodeShare, IAsyncDisposable, IDisposable
     public ILogger Logger { get; }
 
     public SharedNode Shared { get; }
+
+    public Tenant? Tenant { get; }
+
+    /// <summary>Identifies the container for <see cref="CopyWatch"/>.</summary>
+    public IOptions<DistCacheOptions> Options { get; }
 
     /// <summary>This provider's hosted services start and stop the node.</summary>
     public bool IsHost => _place.HostShare == this;
@@ -59,6 +74,14 @@ internal sealed class NodeShare : INodeShare, IAsyncDisposable, IDisposable
     public bool Inherits(Func<ServiceDescriptor, bool> matches) => _place.Has(matches);
 
     public bool Runs(Func<IServiceProvider, object> factory) => IsHost || !Inherits(service => service.ImplementationFactory == factory);
+
+    public void ThrowIfTenant(string feature)
+    {
+        if (Tenant is not null)
+        {
+            throw Tenant.Refuse(feature);
+        }
+    }
 
     public T GetPart<T>(Func<T> create, Action<T> close)
         where T : class => Shared.GetPart(typeof(T), () =>

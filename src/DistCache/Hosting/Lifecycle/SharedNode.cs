@@ -20,6 +20,7 @@ internal sealed class SharedNode : IServiceScopeFactory
     private volatile NodeShare _followed;
     private int _shareCount;
     private bool _hasWarned;
+    private bool _hasWarnedOfKeys;
     private bool _hasEnded;
 
     public SharedNode(Node node, NodeSettings settings, NodePlace place, NodeShare creator)
@@ -70,11 +71,20 @@ internal sealed class SharedNode : IServiceScopeFactory
     }
 
     /// <summary>Warns once if a provider has options or a clock that this node does not apply.</summary>
-    public void WarnIfIgnored(NodeSettings settings)
+    public void WarnIfIgnored(NodeSettings? settings)
     {
-        if (!Settings.IsLike(settings) && !Interlocked.Exchange(ref _hasWarned, true))
+        if ((settings is null || !Settings.IsLike(settings)) && !Interlocked.Exchange(ref _hasWarned, true))
         {
             Log.ProvidersDiffer(Node.Logger);
+        }
+    }
+
+    /// <summary>Warns once of a copy without a tenant. Strict does not refuse such a copy, because the sharing may be intended.</summary>
+    public void WarnOfSharedKeys()
+    {
+        if (Node.Options.WarnOfSharedKeys && !Interlocked.Exchange(ref _hasWarnedOfKeys, true))
+        {
+            Log.CopySharesKeys(Node.Logger);
         }
     }
 

@@ -31,6 +31,7 @@ internal static class AdminRegistration
 
     public static DistCacheAdmin CreateForMember(IServiceProvider services)
     {
+        services.GetRequiredService<NodeShare>().ThrowIfTenant(nameof(DistCacheAdmin));
         var engine = services.GetRequiredService<Node>().Engine;
         var link = new MemberLink(engine.Context.Routing, engine.Seams.Transport, engine.Router);
         return new DistCacheAdmin(link, engine.Options.Cluster.Name, engine.Seams.Clock, engine.Seams.Time);

@@ -1,3 +1,4 @@
+using DistCache.Caches;
 using DistCache.Diagnostics;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
@@ -54,6 +55,40 @@ internal sealed class CacheRegistration
         }
     }
 
+    /// <summary>Replaces the memory cache that a framework gives each tenant, and refuses a cache that may have shared keys.</summary>
+    public static void AddForTenant(IServiceCollection services, Tenant tenant)
+    {
+        // The removal uncovers the host's cache with its decorators.
+        while (FindPresent(services) is { } memory && memory.ImplementationType == typeof(MemoryDistributedCache))
+        {
+            services.Remove(memory);
+        }
+
+        AddForFeature(services, replacesMemoryCache: true);
+        var present = FindPresent(services)!;
+        if (present.ImplementationFactory != Resolve)
+        {
+            services[services.IndexOf(present)] = new ServiceDescriptor(typeof(IDistributedCache), CreateChecked, present.Lifetime);
+        }
+
+        object CreateChecked(IServiceProvider provider)
+        {
+            var cache = InnerService.CreateUnowned(provider, present);
+            return IsResolvedIn(provider)
+                ? cache
+                : throw new InvalidOperationException(
+                    $"The IDistributedCache of the tenant \"{tenant.Name}\" is {cache.GetType().Name}, which does not use the tenant's "
+                        + "keys in DistCache. Remove that cache. If it separates the tenants itself, register it after AddDistCacheTenant."
+                );
+        }
+    }
+
+    /// <summary>Whether the cache that a provider has resolved wraps the node's cache.</summary>
+    public static bool IsDecorator(IServiceProvider provider, IDistributedCache cache) =>
+        cache is not InstrumentedCache && IsResolvedIn(provider);
+
+    private static bool IsResolvedIn(IServiceProvider provider) => provider.GetService<CacheRegistration>() is { _isResolved: true };
+
     private static ServiceDescriptor? FindPresent(IServiceCollection services) =>
         services.LastOrDefault(static service => service.ServiceType == typeof(IDistributedCache) && !service.IsKeyedService);
 
@@ -92,7 +127,9 @@ internal sealed class CacheRegistration
     private static object Resolve(IServiceProvider provider)
     {
         provider.GetRequiredService<CacheRegistration>()._isResolved = true;
-        return provider.GetRequiredService<NodeLife>().Use().Distributed;
+        var cache = provider.GetRequiredService<NodeLife>().Use().Distributed;
+        CopyWatch.Notice(provider);
+        return Tenant.Of(provider) is { } tenant ? cache.WithPrefix(tenant.Prefix) : cache;
     }
 
     /// <summary>

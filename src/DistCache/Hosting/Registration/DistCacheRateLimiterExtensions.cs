@@ -29,7 +29,7 @@ public static class DistCacheRateLimiterExtensions
         {
             // While the cluster does not answer, each node allows its share of a limit once, and not once for each provider.
             var shared = provider.GetRequiredService<NodeShare>().Shared;
-            return shared.GetPart(typeof(DistCacheRateLimiters), () =>
+            var limiters = shared.GetPart(typeof(DistCacheRateLimiters), () =>
             {
                 shared.Life.Use();
                 var engine = shared.Node.Engine;
@@ -38,6 +38,7 @@ public static class DistCacheRateLimiterExtensions
                 shared.CloseWithNode(source.Dispose);
                 return new DistCacheRateLimiters(source);
             });
+            return Tenant.Of(provider) is { } tenant ? limiters.ForTenant(tenant.Prefix) : limiters;
         });
 
         // Resolving the limiters with the middleware's options lets them count the members from the start, and not from the first request.

@@ -4,6 +4,7 @@ using DistCache;
 using DistCache.Hosting;
 using DistCache.Serialization;
 using Microsoft.AspNetCore.Authentication.Cookies;
+using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.Configuration;
@@ -25,6 +26,7 @@ public static class DistCacheServiceCollectionExtensions
     /// This call replaces any other <see cref="IDistributedCache"/> that was registered before it, but keeps a decorator of this cache.
     /// The calls that add a feature, such as <c>AddDistCacheHybridCache</c>, replace only <see cref="MemoryDistributedCache"/>.
     /// Containers that are copied from these registrations, for example one for each tenant, share the node and its keys.
+    /// <c>AddDistCacheTenant</c> gives such a copy its own keys.
     /// </remarks>
     /// <param name="services">The services of the application. Several calls add one node.</param>
     /// <returns>A builder for additions to the node.</returns>
@@ -98,7 +100,7 @@ public static class DistCacheServiceCollectionExtensions
 
         services.AddSingleton(new CachePrefix(serviceKey, keyPrefix));
         services.AddKeyedCache<IDistributedCache>(serviceKey, provider =>
-            provider.GetRequiredService<NodeLife>().Use().Distributed.WithPrefix(keyPrefix)
+            provider.GetRequiredService<NodeLife>().Use().Distributed.WithPrefix(Tenant.PrefixOf(provider) + keyPrefix)
         );
         services.AddKeyedCache<IDistCache>(serviceKey, provider => ItemsRegistration.Create(provider, keyPrefix));
         return new DistCacheBuilder(services.EnsureNode());
@@ -117,6 +119,7 @@ public static class DistCacheServiceCollectionExtensions
         services
             .AddNodeWithObjects(configure)
             .AddSingleton(HybridRegistration.CreateCheck(serviceKey: null))
+            .AddSingleton(new DirectFeature(nameof(AddDistCacheHybridCache)))
             .AddSingleton<HybridCache>(static provider => HybridRegistration.Create(provider, serviceKey: null));
         return services;
     }
@@ -145,6 +148,7 @@ public static class DistCacheServiceCollectionExtensions
         services
             .AddNodeWithObjects(configure: null)
             .AddSingleton(HybridRegistration.CreateCheck(serviceKey))
+            .AddSingleton(new DirectFeature(nameof(AddKeyedDistCacheHybridCache)))
             .AddKeyedCache<HybridCache>(serviceKey, provider => HybridRegistration.Create(provider, serviceKey));
         return services;
     }
@@ -268,6 +272,22 @@ public static class DistCacheServiceCollectionExtensions
         return TicketStoreRegistration.Add(services.EnsureNode(), scheme, userIdOf);
     }
 
+    /// <summary>
+    /// For a framework that calls <c>UseSession</c> itself: makes that middleware save only what a request has changed, and save it before
+    /// the response starts. If the session cannot be saved, the request fails.
+    /// </summary>
+    /// <remarks>
+    /// As always with <c>UseSession</c>, the first use of a session blocks its thread unless <c>LoadAsync</c> was called. An application
+    /// that builds its own pipeline avoids that with <c>UseDistCacheSession</c>.
+    /// </remarks>
+    /// <param name="services">The services of the application. <c>AddSession</c> may be called before or after.</param>
+    /// <exception cref="InvalidOperationException">The application has its own session store.</exception>
+    public static IServiceCollection AddDistCacheSession(this IServiceCollection services)
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        return SessionRegistration.Add(services.EnsureNode());
+    }
+
     // Lamar answers a request without a key with the last registration, even if that has a key. So a cache without a key stays last.
     private static void AddKeyedCache<T>(this IServiceCollection services, string serviceKey, Func<IServiceProvider, T> create)
         where T : class
@@ -318,16 +338,30 @@ public static class DistCacheServiceCollectionExtensions
         services.TryAddSingleton(TimeProvider.System);
         services.TryAddSingleton(new NodePlaces(services));
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IConfigureOptions<HostOptions>, HostClaim>());
+        services.TryAddEnumerable(ServiceDescriptor.Transient<IPostConfigureOptions<RouteOptions>, CopyWatch>());
         services.TryAddSingleton(NodeFactory.Create);
         services.TryAddSingleton(static provider => provider.GetRequiredService<NodeShare>().Shared.Node);
         services.TryAddSingleton(static provider => provider.GetRequiredService<NodeShare>().Shared.Life);
-        services.TryAddSingleton(static provider => provider.GetRequiredService<NodeLife>().Caches.Cluster);
+        services.TryAddSingleton(static provider =>
+        {
+            // All containers of one tenant get one object, by which the SignalR backplane finds the tenant's connections.
+            var shared = provider.GetRequiredService<NodeShare>().Shared;
+            return Tenant.Of(provider) is { } tenant
+                ? shared.GetPart((typeof(DistCacheCluster), tenant), () => shared.Life.Caches.Cluster.ForTenant(tenant.Prefix))
+                : shared.Life.Caches.Cluster;
+        });
         services.TryAddSingleton(AdminRegistration.CreateForMember);
         services.TryAddSingleton(static provider =>
         {
             var share = provider.GetRequiredService<NodeShare>();
             var life = share.Shared.Life;
-            return life.Caches.Entrance with { MarkUsed = () => life.Use(), KeepHistory = share.Shared.Node.History.Start, Share = share };
+            return life.Caches.Entrance with
+            {
+                MarkUsed = () => life.Use(),
+                KeepHistory = share.Shared.Node.History.Start,
+                ThrowIfTenant = share.ThrowIfTenant,
+                Share = share,
+            };
         });
         services.TryAddSingleton<IDistCache>(static provider => ItemsRegistration.Create(provider, keyPrefix: ""));
         services.TryAddSingleton(HybridRegistration.CreateSerializers);

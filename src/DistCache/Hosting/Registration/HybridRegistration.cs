@@ -18,7 +18,9 @@ internal static class HybridRegistration
     {
         var shared = provider.GetRequiredService<NodeShare>().Shared;
         var store = shared.Life.Use().Hybrid;
-        var prefix = serviceKey is null ? KeySpaces.Hybrid.Text : $"{KeySpaces.KeyedHybrid.Text}{serviceKey}{End}";
+        CopyWatch.Notice(provider);
+        var scope = Tenant.Of(provider)?.ScopeOf(serviceKey) ?? serviceKey;
+        var prefix = scope is null ? KeySpaces.Hybrid.Text : $"{KeySpaces.KeyedHybrid.Text}{scope}{End}";
         return new ClusterHybridCache(
             store,
             SerializersOf(provider),

@@ -12,7 +12,7 @@ internal static class ItemsRegistration
             .GetRequiredService<NodeLife>()
             .Use()
             .Items.WithPrefix(
-                keyPrefix,
+                Tenant.PrefixOf(provider) + keyPrefix,
                 new TypedValues(provider.GetRequiredService<SerializerTable>, provider.GetRequiredService<LossWarning>())
             );
 }

@@ -19,7 +19,7 @@ internal static class OutputCacheRegistration
                 provider.GetRequiredService<Node>().Caches.Hybrid
             ))
         );
-        services.AddSingleton(new StartCheck(CheckSizeLimit));
+        services.AddSingleton(new StartCheck(CheckSizeLimit)).AddSingleton(new DirectFeature("AddDistCacheOutputCache"));
 
         // AddOutputCache adds a store only if there is none.
         return services.AddHttpContextAccessor().RemoveAll<IOutputCacheStore>().AddSingleton<IOutputCacheStore>(CreateStore);
@@ -39,7 +39,12 @@ internal static class OutputCacheRegistration
     {
         var caches = provider.GetRequiredService<NodeLife>().Use();
         CheckSizeLimit(provider);
-        var entries = new PageEntries(caches.Distributed.For(CacheUse.OutputCache), caches.Distributed.GetUnrecordedAsync, caches.Hybrid);
+        var entries = new PageEntries(
+            caches.Distributed.For(CacheUse.OutputCache),
+            caches.Distributed.GetUnrecordedAsync,
+            caches.Hybrid,
+            Tenant.PrefixOf(provider)
+        );
         var renders = new RenderCoordinator(entries, caches.Hybrid, () => caches.Entrance.Topology.Current.IsAlone);
         return new OutputCacheStore(entries, renders, caches.Hybrid, provider.GetRequiredService<IHttpContextAccessor>());
     }

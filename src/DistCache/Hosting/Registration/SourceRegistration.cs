@@ -46,9 +46,15 @@ internal sealed record SourceRegistration(string Name, Type Cache)
         }
 
         var registration = new SourceRegistration(name, typeof(SourcedCache<TKey, TValue>));
-        services.AddSingleton(registration);
+        services.AddSingleton(registration).AddSingleton(new DirectFeature("AddSourcedCache"));
+        services.AddSingleton(new TenantSources.Functions<TKey, TValue>(load, save, delete));
         services.AddSingleton(provider =>
         {
+            if (Tenant.Of(provider) is { } tenant)
+            {
+                return TenantSources.Join<TKey, TValue>(provider, tenant.ScopeOf(name), options);
+            }
+
             // A node has one writer for each source: a second writer would take the first one's records for abandoned.
             var share = provider.GetRequiredService<NodeShare>();
             return share.Inherits(service => ReferenceEquals(service.ImplementationInstance, registration))

@@ -24,11 +24,17 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
         _ownSources =
         [
             .. sources.Where(source =>
-                !share.Inherits(service => (service.ImplementationInstance as SourceRegistration)?.Name == source.Name)
+                share.Tenant is null
+                && !share.Inherits(service => (service.ImplementationInstance as SourceRegistration)?.Name == source.Name)
             ),
         ];
         (_node, _host, _isNeeded) = (node, host.Value, node.HasStart || sources.Any());
-        _recovery = new SourceRecovery(sources, node.Caches.AbandonedWrites, TimeProvider.System, node.Logger);
+        _recovery = new SourceRecovery(
+            sources.Union(TenantSources.Of(share.Shared)),
+            node.Caches.AbandonedWrites,
+            TimeProvider.System,
+            node.Logger
+        );
     }
 
     public Task StartingAsync(CancellationToken cancellationToken)

@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using DistCache;
+using DistCache.Diagnostics;
 using DistCache.Hosting;
 using DistCache.Locks;
 using Microsoft.Extensions.Hosting;
@@ -46,6 +47,10 @@ public static class DistCacheClusterSingletonExtensions
             services.AddScoped<SingletonScope>();
             services.AddScoped(static provider => provider.GetRequiredService<SingletonScope>().Term);
             InnerService.Register(services);
+        }
+        else if (services.Select(static service => service.ImplementationInstance).OfType<NodeShare>().FirstOrDefault() is { } host)
+        {
+            Log.SingletonInCopy(host.Shared.Node.Logger, name);
         }
 
         // The container does not get the service, so that no other registration of the same type is used or replaced.

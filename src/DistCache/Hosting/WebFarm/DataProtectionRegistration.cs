@@ -19,35 +19,61 @@ internal static class DataProtectionRegistration
     {
         if (services.Any(static service => service.ServiceType == typeof(KeySetup)))
         {
+            WrapAgainIfReplaced(services);
             return services;
         }
 
         services.AddDataProtection();
         services.Configure<DistCacheOptions>(static options => options.DataProtection.IsUsed = true);
-        var hasOwnProvider = !IsOfFramework(
-            services.Last(static service => service.ServiceType == typeof(IDataProtectionProvider) && !service.IsKeyedService)
-        );
+        AddSetup(services, isRepeated: false);
+        return services.AddHostedService<Checks>();
+    }
+
+    /// <summary>Whether Data Protection's own provider was registered anew, as frameworks do for each tenant.</summary>
+    public static bool IsReplaced(IServiceCollection services) =>
+        services.Any(static service => service.ServiceType == typeof(KeySetup))
+        && IsOfFramework(Present<IDataProtectionProvider>(services));
+
+    /// <summary>Acts only in a copied container. In the host, <see cref="Checks"/> reports the replacement.</summary>
+    public static void WrapAgainIfReplaced(IServiceCollection services)
+    {
+        if (IsReplaced(services) && CopiedServices.FindOriginals(services) is not null)
+        {
+            AddSetup(services, isRepeated: true);
+        }
+    }
+
+    private static void AddSetup(IServiceCollection services, bool isRepeated)
+    {
+        var hasOwnProvider = !IsOfFramework(Present<IDataProtectionProvider>(services));
         services.AddSingleton(provider => new KeySetup(
             provider,
             provider.GetRequiredService<IOptions<DistCacheOptions>>(),
             provider.GetRequiredService<IOptions<KeyManagementOptions>>(),
-            hasOwnProvider
+            hasOwnProvider,
+            isRepeated
         ));
         InnerService.Register(services);
-        Wrap(services, static (setup, original) => setup.CreateKeyManager(original));
+        if (!isRepeated || IsOfFramework(Present<IKeyManager>(services)))
+        {
+            Wrap(services, static (setup, original) => setup.CreateKeyManager(original));
+        }
+
         Wrap(services, static (setup, original) => setup.CreateProvider(original));
         services.AddSingleton<IPostConfigureOptions<AntiforgeryOptions>, AntiforgeryCookieName>();
-        return services.AddHostedService<Checks>();
     }
 
-    private static bool IsOfFramework(ServiceDescriptor service) =>
+    private static ServiceDescriptor Present<T>(IServiceCollection services) =>
+        services.Last(static service => service.ServiceType == typeof(T) && !service.IsKeyedService);
+
+    public static bool IsOfFramework(ServiceDescriptor service) =>
         (service.ImplementationFactory?.Target?.GetType() ?? service.ImplementationType)?.Assembly
         == typeof(DataProtectionOptions).Assembly;
 
     private static void Wrap<T>(IServiceCollection services, Func<KeySetup, ServiceDescriptor, T> create)
         where T : class
     {
-        var original = services.Last(static service => service.ServiceType == typeof(T) && !service.IsKeyedService);
+        var original = Present<T>(services);
         services.Remove(original);
         services.AddSingleton(provider => create(provider.GetRequiredService<KeySetup>(), original));
     }
@@ -62,14 +88,17 @@ internal static class DataProtectionRegistration
             services.GetRequiredService<IDataProtectionProvider>();
             if (setup.Ring is not { } ring)
             {
-                Log.NoSecret(setup.Logger);
+                if (CookieSecrets.Current(options.Value) is null)
+                {
+                    Log.NoSecret(setup.Logger);
+                }
             }
             else if (!setup.HasProvider)
             {
                 var setting = options.Value.DataProtection.Secret is null ? "AddDistCacheDataProtection" : "DataProtection.Secret";
                 setup.ReportUnused(setting, "a later registration has replaced IDataProtectionProvider");
             }
-            else if (options.Value.Cluster.Listen is not null && BuildTool.Name is null)
+            else if (options.Value.Cluster.Listen is not null && BuildTool.Name is null && Tenant.Of(services) is null)
             {
                 _comparison = new KeyComparison(
                     services.GetRequiredService<DistCacheCluster>(),

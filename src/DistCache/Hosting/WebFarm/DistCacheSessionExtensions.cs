@@ -1,11 +1,9 @@
 using DistCache;
-using DistCache.Diagnostics;
 using DistCache.Hosting;
 using DistCache.Web;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Session;
-using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
@@ -34,7 +32,7 @@ public static class DistCacheSessionExtensions
             ?? throw new InvalidOperationException("UseDistCacheSession needs a cache. Call builder.AddDistCache().");
         var registered = services.GetService<ISessionStore>()
             ?? throw new InvalidOperationException("UseDistCacheSession needs the session services. Call builder.Services.AddSession().");
-        if (registered.GetType() != typeof(DistributedSessionStore))
+        if (registered is not SelfSavingSessionStore && registered.GetType() != typeof(DistributedSessionStore))
         {
             throw new InvalidOperationException(
                 $"UseDistCacheSession would bypass the application's ISessionStore ({registered.GetType().Name}). "
@@ -46,37 +44,12 @@ public static class DistCacheSessionExtensions
         var options = services.GetRequiredService<IOptions<SessionOptions>>();
         var protection = services.GetRequiredService<IDataProtectionProvider>();
         var time = services.GetRequiredService<TimeProvider>();
-        var cache = CacheOf(services, node);
         var assets = new StaticAssetRequests(services.GetService<EndpointDataSource>());
-        var store = new SessionStore(
-            cache,
-            cache == node.Caches.Strict ? node.Caches.Items : null,
-            cache == node.Caches.Strict ? node.Caches.Strict.PeekAsync : null,
-            time,
-            loggers,
-            node.Logger
-        );
+        var store = (registered as SelfSavingSessionStore)?.Inner ?? SessionRegistration.CreateStore(services);
         return app.Use(next =>
         {
             var requests = new SessionRequests(next, assets, time, node.Logger);
             return new SessionMiddleware(requests.InvokeAsync, loggers, protection, store, options).Invoke;
         });
-    }
-
-    // The application's cache, but without OnWriteFailure.Ignore where that is possible.
-    private static IDistributedCache CacheOf(IServiceProvider services, Node node)
-    {
-        var cache = services.GetRequiredService<IDistributedCache>();
-        if (ReferenceEquals(cache, node.Caches.Distributed))
-        {
-            return node.Caches.Strict;
-        }
-
-        if (node.Options.Replication.OnWriteFailure == OnWriteFailure.Ignore)
-        {
-            Log.SessionWritesIgnored(node.Logger);
-        }
-
-        return cache;
     }
 }

@@ -29,7 +29,8 @@ internal sealed class KeySetup : IDisposable
         IServiceProvider services,
         IOptions<DistCacheOptions> options,
         IOptions<KeyManagementOptions> keyManagement,
-        bool hasOwnProvider
+        bool hasOwnProvider,
+        bool isRepeated
     )
     {
         var own = options.Value.DataProtection;
@@ -50,8 +51,25 @@ internal sealed class KeySetup : IDisposable
             );
         }
 
+        var tenant = Tenant.Of(services);
+        if (
+            isRepeated
+            && tenant is null
+            && !_isStrict
+            && _storedRing == StoredKeyRing.None
+            && keyManagement.Value.XmlRepository is not null
+        )
+        {
+            // Such a program works with its stored keys, so only Strict refuses it.
+            ReportUnused(
+                "AddDistCacheDataProtection in a copied container",
+                "the copy stores its own keys. Deploy all instances with DataProtection.StoredKeyRing set to Use, and then with Accept"
+            );
+            return;
+        }
+
         CheckKeyManagement(keyManagement.Value);
-        ApplicationName = FindApplicationName(services);
+        ApplicationName = tenant?.Prefix + FindApplicationName(services);
         Ring = new DerivedKeyRing(
             SecretText.DecodeBase64(secret)!,
             CookieSecrets.Accepted(options.Value).Select(static accepted => SecretText.DecodeBase64(accepted)!),
@@ -82,6 +100,11 @@ internal sealed class KeySetup : IDisposable
         HasProvider = true;
         if (_derived?.GetRequiredService<IDataProtectionProvider>() is not { } derived)
         {
+            if (FindTenantWithNameOfHost() is not null)
+            {
+                return CreateStored(original);
+            }
+
             return original.ImplementationInstance is IDataProtectionProvider instance and (IDisposable or IAsyncDisposable)
                 ? new BorrowedProvider(instance)
                 : (IDataProtectionProvider)InnerService.CreateUnowned(_services, original);
@@ -89,7 +112,7 @@ internal sealed class KeySetup : IDisposable
 
         return _storedRing == StoredKeyRing.None
             ? derived
-            : new TwoRingProtector.Provider(derived, Create<IDataProtectionProvider>(original), Ring!, _storedRing == StoredKeyRing.Use);
+            : new TwoRingProtector.Provider(derived, CreateStored(original), Ring!, _storedRing == StoredKeyRing.Use);
     }
 
     public void ReportUnused(string setting, string reason) =>
@@ -164,6 +187,23 @@ internal sealed class KeySetup : IDisposable
         {
             ReportUnused("UseCryptographicAlgorithms", "keys that are derived from a secret use AES-256-CBC and HMAC-SHA256");
         }
+    }
+
+    private IDataProtectionProvider CreateStored(ServiceDescriptor original)
+    {
+        var stored = Create<IDataProtectionProvider>(original);
+        return FindTenantWithNameOfHost() is { } tenant ? stored.CreateProtector(tenant.Prefix) : stored;
+    }
+
+    /// <summary>Stored keys separate only a tenant with its own application name. That tenant's cookies must stay readable.</summary>
+    private Tenant? FindTenantWithNameOfHost()
+    {
+        return Tenant.Of(_services) is { } tenant && NameIn(_services) == NameIn(_services.GetRequiredService<NodeShare>().Shared.Services)
+            ? tenant
+            : null;
+
+        static string? NameIn(IServiceProvider services) =>
+            services.GetRequiredService<IOptions<DataProtectionOptions>>().Value.ApplicationDiscriminator;
     }
 
     private T Create<T>(ServiceDescriptor original) => (T)InnerService.Create(_services, original);

@@ -1,4 +1,5 @@
 using System.Security.Claims;
+using DistCache.Caches;
 using DistCache.Diagnostics;
 using DistCache.Web;
 using Microsoft.AspNetCore.Authentication;
@@ -26,8 +27,8 @@ internal static class TicketStoreRegistration
         }
 
         services.AddDataProtection();
-        services.AddSingleton(new StoredScheme(scheme));
-        services.TryAddSingleton(static provider => new UserStamps(provider.GetRequiredService<NodeLife>().Use().Items));
+        services.AddSingleton(new StoredScheme(scheme)).AddSingleton(new DirectFeature("AddDistCacheTicketStore"));
+        services.TryAddSingleton(static provider => new UserStamps(ItemsOf(provider)));
         services.AddHttpContextAccessor();
         services.TryAddSingleton(static provider => new DistCacheSignIns(
             provider.GetRequiredService<UserStamps>(),
@@ -84,8 +85,9 @@ internal static class TicketStoreRegistration
         var securityStampType = provider.GetRequiredService<IOptions<IdentityOptions>>().Value.ClaimsIdentity.SecurityStampClaimType;
         var credentials = new Credentials(userIdOf ?? Credentials.DefaultUserIdOf, securityStampType);
 
-        var entries = new TicketEntries(caches.Items, protection.CreateProtector("DistCache.Ticket.v1", scheme), time, logger);
-        var latestKeys = new LatestKeys(caches.Items);
+        var items = ItemsOf(provider);
+        var entries = new TicketEntries(items, protection.CreateProtector("DistCache.Ticket.v1", scheme), time, logger);
+        var latestKeys = new LatestKeys(items);
         var logins = new Logins(entries, latestKeys, stamps, time);
         var changes = new LoginChanges(
             scheme,
@@ -98,6 +100,13 @@ internal static class TicketStoreRegistration
         var cookie = new TicketCookie(scheme, options, logins, caches.AreTicketUsesRecorded);
         var store = new TicketStore(scheme, logins, changes, cookie, credentials, time, logger);
         (options.SessionStore, options.CookieManager, options.TicketDataFormat) = (store, cookie, cookie);
+    }
+
+    /// <summary>A tenant's keys begin like all keys of sign-ins, so nodes of every release protect and hide them.</summary>
+    private static VersionedCache ItemsOf(IServiceProvider provider)
+    {
+        var items = provider.GetRequiredService<NodeLife>().Use().Items;
+        return Tenant.Of(provider) is { } tenant ? items.WithPrefix(TicketEntries.KeyPrefix + tenant.Prefix, TypedValues.Default) : items;
     }
 
     private sealed record StoredScheme(string Name);

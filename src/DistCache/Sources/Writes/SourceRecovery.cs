@@ -19,7 +19,6 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    private readonly Dictionary<string, ISource> _sources = sources.ToDictionary(static source => source.Name);
     private readonly HashSet<string> _missing = [];
     private readonly CancellationTokenSource _stopping = new();
     private Task _loop = Task.CompletedTask;
@@ -34,13 +33,13 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
     public async Task StopAsync(TimeSpan shutdownTimeout, CancellationToken cancellationToken)
     {
         await time.CancelAsync(_stopping).ConfigureAwait(false);
-        if (_sources.Count == 0)
+        if (!sources.Any())
         {
             return;
         }
 
         await _loop.ConfigureAwait(false);
-        foreach (var source in _sources.Values)
+        foreach (var source in sources)
         {
             source.Writer.Unfinished.BeginStop();
         }
@@ -62,11 +61,9 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
         FinishAbandoned(isLeaving: true);
         var left = (shutdownTimeout * share) - time.GetElapsedTime(_stoppedAt);
         var limit = shutdownTimeout == Timeout.InfiniteTimeSpan ? shutdownTimeout : TimeSpan.FromTicks(Math.Max(0, left.Ticks));
-        var finished = Task.WhenAll(
-            _sources.Values.Select(static source => source.Writer.Unfinished.FinishAllAsync(CancellationToken.None))
-        );
+        var finished = Task.WhenAll(sources.Select(static source => source.Writer.Unfinished.FinishAllAsync(CancellationToken.None)));
         await finished.WaitAsync(limit, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        foreach (var source in _sources.Values.Where(source => !finished.IsCompleted && source.Writer.Count > 0))
+        foreach (var source in sources.Where(source => !finished.IsCompleted && source.Writer.Count > 0))
         {
             Log.SourceLeftUnfinished(logger, source.Writer.Count, source.Name);
         }
@@ -93,10 +90,12 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
     /// <summary>Returns the keys of the sources that this node lacks, by the source's name.</summary>
     private ILookup<string, string> FinishAbandoned(bool isLeaving)
     {
+        // Tenants add sources while the node runs.
+        var byName = sources.ToDictionary(static source => source.Name);
         List<(string Source, string Key)> foreign = [];
         foreach (var (name, key) in abandoned.Find(isLeaving))
         {
-            if (_sources.TryGetValue(name, out var source))
+            if (byName.TryGetValue(name, out var source))
             {
                 source.Writer.Unfinished.FinishAsync(key).Forget();
             }

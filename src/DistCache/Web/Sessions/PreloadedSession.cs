@@ -73,6 +73,9 @@ internal sealed class PreloadedSession(
     /// <summary>The last save has failed, and its caller got the exception.</summary>
     public bool HasFailed => _isFailureReported;
 
+    /// <summary>Why the last save has failed; null if it has succeeded, or has only repeated a failed save.</summary>
+    public Exception? FirstFailure { get; private set; }
+
     private bool IsUsed => _inner is not null || _wasLoadCalled;
 
     private bool NeedsRenewal => _isShared && !IsFresh;
@@ -268,6 +271,7 @@ internal sealed class PreloadedSession(
 
     private async Task WriteAsync(SessionChanges changes, CancellationToken cancellationToken)
     {
+        FirstFailure = null;
         try
         {
             if (Interlocked.Exchange(ref _wasEmptyAtClear, null) is { } wasEmpty && await wasEmpty.ConfigureAwait(false))
@@ -282,8 +286,9 @@ internal sealed class PreloadedSession(
             (_stored, _knownClear) = (new SessionRead(saved, IsInDoubt: false, HasRenewed: true), changes.MarkAfter(saved));
             (_changes, _isShared, _isFailureReported, _renewedAt) = (null, true, false, store.Time.GetTimestamp());
         }
-        catch (Exception) when (!cancellationToken.IsCancellationRequested)
+        catch (Exception exception) when (!cancellationToken.IsCancellationRequested)
         {
+            FirstFailure = _isFailureReported ? null : exception;
             _isFailureReported = true;
             throw;
         }

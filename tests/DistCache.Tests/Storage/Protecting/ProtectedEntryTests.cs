@@ -110,10 +110,10 @@ internal sealed class ProtectedEntryTests(Eviction eviction)
     }
 
     [Test]
-    public void Session_ThatADecoratorHasEncryptedOrPrefixed_IsProtected()
+    public void Session_ThatADecoratorHasEncryptedOrPrefixed_IsProtected([Values("", "@tenant.red:")] string tenant)
     {
         using var node = new ProtectedStore(eviction);
-        var (encrypted, prefixed) = (node.NewGuid(), $"tenant:{node.NewGuid()}");
+        var (encrypted, prefixed) = (tenant + node.NewGuid(), $"{tenant}tenant:{node.NewGuid()}");
         node.Put(encrypted, 500, node.NextSliding());
         node.Store.Put(prefixed, node.NextSliding(), ProtectedStore.SessionValue(500));
 

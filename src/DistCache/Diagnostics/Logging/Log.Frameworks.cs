@@ -1,0 +1,32 @@
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Diagnostics;
+
+// The events from 160 on: copied containers and decorators.
+internal static partial class Log
+{
+    [LoggerMessage(
+        160,
+        LogLevel.Warning,
+        "A copy of the host's service container shares all keys, tags, locks and limits with the host and with other copies. If the copy "
+            + "belongs to a tenant, call AddDistCacheTenant in it. If the sharing is intended, set WarnOfSharedKeys to false."
+    )]
+    public static partial void CopySharesKeys(ILogger logger);
+
+    [LoggerMessage(
+        161,
+        LogLevel.Warning,
+        "The application's decorator of IDistributedCache ({Decorator}) does not see the entries of {Features}. If the decorator encrypts "
+            + "values or separates tenants, these entries lack that protection. Encrypt objects in an IHybridCacheSerializer, separate "
+            + "tenants with AddDistCacheTenant, or remove these calls."
+    )]
+    public static partial void DecoratorBypassed(ILogger logger, Type decorator, string features);
+
+    [LoggerMessage(
+        162,
+        LogLevel.Warning,
+        "The cluster singleton {Name} will not run, because it was added to a container that has the host's running services. "
+            + "Call AddClusterSingleton for the host."
+    )]
+    public static partial void SingletonInCopy(ILogger logger, string name);
+}

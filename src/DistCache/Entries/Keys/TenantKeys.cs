@@ -1,0 +1,21 @@
+namespace DistCache.Entries;
+
+/// <summary>
+/// The mark of a tenant in keys. It stands inside the rows of <see cref="KeySpaces"/>, so nodes that know no tenants treat the entries
+/// rightly. A tenant's name contains neither a colon nor a slash, so the keys of two tenants cannot collide.
+/// <code>
+/// entries, sessions, locks, channels   @tenant.NAME:KEY
+/// HybridCache                          hybrid/@tenant.NAME:KEY        hybrid/@tenant.NAME/SERVICEKEY:KEY
+/// sources                              source/@tenant.NAME/SOURCE:KEY
+/// output cache                         01 output:@tenant.NAME:KEY
+/// sign-ins                             DistCache.Ticket:@tenant.NAME:KEY
+/// </code>
+/// </summary>
+internal static class TenantKeys
+{
+    public const string Mark = "@tenant.";
+
+    /// <summary>The key as a tenant has passed it to its cache. Any other key is returned whole.</summary>
+    public static ReadOnlySpan<byte> WithoutTenant(ReadOnlySpan<byte> key) =>
+        key.StartsWith("@tenant."u8) ? key[(key.IndexOf((byte)':') + 1)..] : key;
+}

@@ -1,0 +1,147 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.AspNetCore.Antiforgery;
+using Microsoft.AspNetCore.Authentication.Cookies;
+using Microsoft.AspNetCore.DataProtection;
+using Microsoft.AspNetCore.DataProtection.KeyManagement;
+using Microsoft.AspNetCore.OutputCaching;
+using Microsoft.AspNetCore.Session;
+using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.Caching.Hybrid;
+using Microsoft.Extensions.Caching.Memory;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+
+namespace DistCache.Hosting;
+
+/// <summary>
+/// Relates a copied container to the host's registrations. A plain copy has the host's descriptors. Orchard Core instead resolves each
+/// singleton in the host, and registers the object or a factory that returns it. Such objects have the host's keys, so
+/// <see cref="Restore"/> puts the descriptors back, those of decorators included.
+/// </summary>
+internal static class CopiedServices
+{
+    private static readonly Type[] Caches = [typeof(IDistributedCache), typeof(IDistCache), typeof(HybridCache), typeof(IOutputCacheStore)];
+
+    /// <summary>The services of ASP.NET Core that keep a cache or cookie keys.</summary>
+    private static readonly Type[] WebServices =
+    [
+        typeof(ISessionStore),
+        typeof(IDataProtectionProvider),
+        typeof(IKeyManager),
+        typeof(IPostConfigureOptions<AntiforgeryOptions>),
+        typeof(IPostConfigureOptions<CookieAuthenticationOptions>),
+    ];
+
+    /// <summary>The host's registrations; null if the services are these very registrations, or have no node.</summary>
+    public static IServiceCollection? FindOriginals(IServiceCollection services) =>
+        Find<NodePlaces>(services)?.Registrations is { } originals && Unwrap(originals) != Unwrap(services) ? originals : null;
+
+    /// <summary>An object that exists already: one that was registered as an instance, or that the copy takes from the host.</summary>
+    public static T? Find<T>(IServiceCollection services)
+        where T : class
+    {
+        var service = services.LastOrDefault(static one => one.ServiceType == typeof(T));
+        if (service?.ImplementationFactory is not { } forward || HasOurFactory(service))
+        {
+            return (T?)service?.ImplementationInstance;
+        }
+
+        using var empty = new ServiceCollection().BuildServiceProvider();
+        return (T)forward(empty);
+    }
+
+    public static void Restore(IServiceCollection services, IServiceCollection originals)
+    {
+        if (Find<NodeShare>(services)?.Services is not { } host)
+        {
+            return;
+        }
+
+        var groups = originals.ToLookup(IdentityOf);
+
+        // Microsoft's HybridCache keeps its L1 entries in the memory cache.
+        var needsMemory = originals.Any(static one => one.ServiceType == typeof(HybridCache) && !HasOurFactory(one));
+        HashSet<(Type, object?)> seen = [];
+        for (var i = 0; i < services.Count; i++)
+        {
+            var copy = services[i];
+            if (HoldsKeys(copy.ServiceType) || (needsMemory && copy.ServiceType == typeof(IMemoryCache)))
+            {
+                services[i] = RestoreOne(copy, [.. groups[IdentityOf(copy)]], host, isFirst: seen.Add(IdentityOf(copy)));
+            }
+        }
+    }
+
+    public static (Type, object?) IdentityOf(ServiceDescriptor service) => (service.ServiceType, service.ServiceKey);
+
+    public static Delegate? FactoryOf(ServiceDescriptor service) =>
+        service.IsKeyedService ? service.KeyedImplementationFactory : service.ImplementationFactory;
+
+    public static ServiceDescriptor WithFactory(ServiceDescriptor service, Func<IServiceProvider, object?, object> create) =>
+        new(service.ServiceType, service.ServiceKey, create, service.Lifetime);
+
+    private static IServiceCollection Unwrap(IServiceCollection services) =>
+        services is DistCacheBuilder builder ? Unwrap(builder.Services) : services;
+
+    private static bool HasOurFactory(ServiceDescriptor service) => FactoryOf(service)?.Method.Module == typeof(Tenant).Module;
+
+    private static bool HoldsKeys(Type type) =>
+        type.Assembly == typeof(Tenant).Assembly
+        || Caches.Contains(type)
+        || WebServices.Contains(type)
+        || type.FullName == "Medallion.Threading.IDistributedLockProvider";
+
+    private static ServiceDescriptor RestoreOne(ServiceDescriptor copy, ServiceDescriptor[] originals, IServiceProvider host, bool isFirst)
+    {
+        if (originals.Contains(copy) || HasOurFactory(copy) || Array.TrueForAll(originals, static one => InstanceOf(one) is not null))
+        {
+            return copy;
+        }
+
+        if (InstanceOf(copy) is { } instance)
+        {
+            return FindOriginal(instance, originals, host) ?? copy;
+        }
+
+        // Only its result shows whether a factory forwards to the host. That of Data Protection must stay recognizable.
+        return FactoryOf(copy) is null || (!copy.IsKeyedService && DataProtectionRegistration.IsOfFramework(copy))
+            ? copy
+            : WithFactory(copy, CreateOwn);
+
+        object CreateOwn(IServiceProvider provider, object? key)
+        {
+            var service = Create(provider, copy, key);
+            if (FindOriginal(service, originals, host) is { } original)
+            {
+                return Create(provider, original, key);
+            }
+
+            return isFirst && Caches.Contains(copy.ServiceType)
+                ? throw new InvalidOperationException(
+                    $"The host's {copy.ServiceType.Name} was replaced by {service.GetType().Name} before AddDistCacheTenant, and may "
+                        + "still use the host's keys. Decorate or replace it after that call."
+                )
+                : service;
+        }
+    }
+
+    /// <summary>A provider lists the services of one type in the order of their registrations.</summary>
+    [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "The services are reference types, whose lists share their code.")]
+    private static ServiceDescriptor? FindOriginal(object service, ServiceDescriptor[] originals, IServiceProvider host)
+    {
+        using var scope = host.CreateScope();
+        var (type, key) = IdentityOf(originals[0]);
+        var all = key is null ? scope.ServiceProvider.GetServices(type) : scope.ServiceProvider.GetKeyedServices(type, key);
+        return all.Zip(originals).FirstOrDefault(pair => ReferenceEquals(pair.First, service)).Second;
+    }
+
+    private static object? InstanceOf(ServiceDescriptor service) =>
+        service.IsKeyedService ? service.KeyedImplementationInstance : service.ImplementationInstance;
+
+    private static object Create(IServiceProvider provider, ServiceDescriptor service, object? key) =>
+        service.IsKeyedService
+            ? service.KeyedImplementationInstance
+                ?? service.KeyedImplementationFactory?.Invoke(provider, key)
+                ?? ActivatorUtilities.CreateInstance(provider, service.KeyedImplementationType!)
+            : InnerService.CreateUnowned(provider, service);
+}
