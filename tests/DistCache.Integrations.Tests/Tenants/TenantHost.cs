@@ -64,12 +64,12 @@ internal sealed class TenantHost(IHost host, IServiceCollection registrations, C
 
     public async ValueTask DisposeAsync()
     {
+        await host.StopAsync();
         foreach (var copy in _copies)
         {
             await copy.DisposeAsync();
         }
 
-        await host.StopAsync();
         host.Dispose();
     }
 
