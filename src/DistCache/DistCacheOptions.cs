@@ -63,6 +63,14 @@ public sealed class DistCacheOptions
     /// </summary>
     public IList<string> RetiredSecrets { get; } = [];
 
+    /// <summary>
+    /// The step of the move from another <c>IDistributedCache</c>. <c>AddDistCacheBridge</c> needs it, and nothing else uses it.
+    /// </summary>
+    public BridgeStep? BridgeStep { get; set; }
+
+    // The application has called AddDistCacheBridge.
+    internal bool HasBridge { get; set; }
+
     // The two switches that follow Strict unless they are set. PeerSecurity has the secrets and stages that apply.
     internal bool HasMajorityLocks => Replication.MajorityLocks ?? Strict;
 

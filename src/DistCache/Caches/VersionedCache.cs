@@ -303,7 +303,7 @@ internal sealed class VersionedCache(
     /// <summary>
     /// Encodes a key and checks its final length, including all marks. A peer would close the stream on a key that is too long.
     /// </summary>
-    private byte[] Encode(string key, bool isLock = false)
+    public byte[] Encode(string key, bool isLock = false)
     {
         var text = inner.Encode(FullKey(key));
 
@@ -333,7 +333,7 @@ internal sealed class VersionedCache(
 
     private string FullKey(string key) => prefix + (key ?? throw new ArgumentNullException(nameof(key)));
 
-    private RemainingTime RemainingOf(DistributedCacheEntryOptions? options, long valueLength)
+    public RemainingTime RemainingOf(DistributedCacheEntryOptions? options, long valueLength)
     {
         var now = _time.GetUtcNow().ToUnixTimeMilliseconds();
         return inner.ExpirationOf(options ?? Default, valueLength).ToRemaining(now, now);
@@ -400,7 +400,7 @@ internal sealed class VersionedCache(
     }
 
     /// <summary>Runs a change. Returns the reply if the change was applied or its condition was not met, and throws otherwise.</summary>
-    private async ValueTask<ChangeReply> ChangeAsync(
+    public async ValueTask<ChangeReply> ChangeAsync(
         string name,
         ChangeRequest request,
         long valueLength,

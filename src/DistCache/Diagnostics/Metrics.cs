@@ -74,6 +74,22 @@ internal static class Metrics
         "Saves whose values were not stored, because another request had cleared the session."
     );
 
+    private static readonly Counter<long> OldCacheReads = Meter.CreateCounter<long>(
+        "distcache.bridge.old_reads",
+        "{read}",
+        "Reads whose value only the old cache had."
+    );
+
+    private static readonly Counter<long> OldCacheCorrections = Meter.CreateCounter<long>(
+        "distcache.bridge.corrections",
+        "{read}",
+        "Reads on the way back that found the old cache outdated."
+    );
+
+    public static void OldCacheNeeded(bool isSession) => Count(OldCacheReads, 1, Tag("kind", isSession ? "session" : "other"));
+
+    public static void OldCacheCorrected() => Count(OldCacheCorrections, 1);
+
     public static void SessionSaveDropped() => Count(DroppedSessionSaves, 1);
 
     public static void OwnerPassedOver(string member) => Count(Stalls, 1, Tag("peer", member));

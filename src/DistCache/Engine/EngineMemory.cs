@@ -12,7 +12,10 @@ internal sealed class EngineMemory : IDisposable
         Budget = seams.Self.Self.IsClient ? MemoryBudget.OfClient(options) : MemoryBudget.Of(options, seams.MayHavePeers);
 
         // Without peers and files nothing can bring a removed entry back, so no tombstones are needed.
-        var tombstoneLifetime = seams.EntriesOutliveProcess ? options.Replication.TombstoneLifetime : TimeSpan.Zero;
+
+        // A copy from another cache must not overtake a removal either.
+        var keepsTombstones = seams.EntriesOutliveProcess || options.HasBridge;
+        var tombstoneLifetime = keepsTombstones ? options.Replication.TombstoneLifetime : TimeSpan.Zero;
         var protection = ProtectedPrefixes.RulesOf(options.Memory);
         var tier = seams.TierDisk is { } tierDisk ? new TierSettings(tierDisk, options.DiskTier.SizeLimit ?? 0) : null;
         Store = new EntryStore(

@@ -80,4 +80,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node enrols subscribers, and passes a <see cref="LossNoticeRequest"/> on.</summary>
     LossNotices = 8_388_608,
+
+    /// <summary>The node heeds <see cref="CompareAndSetRequest.ExpectsNoLaterRemoval"/>.</summary>
+    RemovalConditions = 16_777_216,
 }

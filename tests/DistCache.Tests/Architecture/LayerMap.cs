@@ -108,6 +108,7 @@ internal static class LayerMap
         ["Sources"] = [.. Entrance, "Serialization", "Hybrid", "Engine.BlockingWait", "Engine.RecordHolders"],
         ["RateLimiting"] = Entrance,
         ["Web"] = Entrance,
+        ["Bridging"] = [.. Entrance, "Caches.NodeEntrance", "Caches.VersionedCache"],
 
         // The dashboard and the tool search for keys, show values without the headers of the features, and remove tags.
         ["Inspection"] =
@@ -145,6 +146,7 @@ internal static class LayerMap
             "Sources",
             "RateLimiting",
             "Web",
+            "Bridging",
             "Inspection",
             "Partitioning.RingNode",
             "Partitioning.SlotMap",

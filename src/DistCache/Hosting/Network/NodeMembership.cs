@@ -93,6 +93,7 @@ internal static class NodeMembership
         | PeerFeatures.GuardedCommits
         | PeerFeatures.SelectiveTransfers
         | PeerFeatures.LossNotices
+        | PeerFeatures.RemovalConditions
         | (options.Replication.Timeouts.AllowsRegistrations ? PeerFeatures.Registrations : PeerFeatures.None)
         | (options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
         | (options.Cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)

@@ -14,6 +14,27 @@ internal sealed class CacheRegistration
 {
     private volatile bool _isResolved;
 
+    public bool IsResolved => _isResolved;
+
+    /// <summary>The last cache that the application has registered, even if the node's cache has replaced it.</summary>
+    public static ServiceDescriptor? FindForeign(IServiceCollection services) =>
+        services.LastOrDefault(static service =>
+            service.ServiceType == typeof(IDistributedCache) && !service.IsKeyedService && service.ImplementationFactory != Resolve
+        );
+
+    /// <summary>Registers a cache that stands in front of the node's cache. A later <c>AddDistCache</c> keeps it.</summary>
+    public static void AddInFront(IServiceCollection services, Func<IServiceProvider, IDistributedCache> create)
+    {
+        RemoveOwn(services);
+        services.TryAddSingleton(static _ => new CacheRegistration());
+        services.AddSingleton(provider =>
+        {
+            var cache = create(provider);
+            Resolve(provider);
+            return cache;
+        });
+    }
+
     /// <summary>For <c>AddDistCache</c>: replaces any other cache, but not a decorator of the node's cache.</summary>
     public static void AddExplicitly(IServiceCollection services)
     {

@@ -20,6 +20,7 @@ internal static class IgnoredSettings
         ClientSettings.WarnIfUnused(options, logger);
         ProtectedPrefixes.WarnIfUnused(options.Memory, logger);
         ReadinessCheck.WarnIfUnused(options, logger);
+        BridgeRegistration.WarnIfUnused(options, logger);
         FolderPath.WarnIfUnused(options, logger);
         NodeMembership.WarnIfUnused(options.Cluster, logger);
     }

@@ -93,7 +93,7 @@ internal static class ChangeFunction
         var isExpected = request.Condition switch
         {
             ChangeCondition.Always => true,
-            ChangeCondition.Absent => !held.Exists,
+            ChangeCondition.Absent => !held.Exists && !(request.ExpectsNoLaterRemoval && held.Version > request.Expected),
             _ => held.Exists && held.Version == request.Expected,
         };
 

@@ -98,6 +98,12 @@ internal sealed record CompareAndSetRequest(
     /// <summary>If the condition fails, the caller reads the entry and tries again at once, and wants the key's turn for that.</summary>
     public bool ReservesRetry { get; init; }
 
+    /// <summary>
+    /// <see cref="ChangeCondition.Absent"/> fails if the key has a tombstone above <see cref="Expected"/>. Needs
+    /// <see cref="PeerFeatures.RemovalConditions"/>.
+    /// </summary>
+    public bool ExpectsNoLaterRemoval { get; init; }
+
     /// <summary>The same value as a patch of the expected version, to send instead of the value. Not a field of this message.</summary>
     public ValuePatch? Patch { get; init; }
 

@@ -19,6 +19,12 @@ internal static class Program
             return FullHeapNode.Run(args[1..]);
         }
 
+        if (args is [MovingShop.Role, ..])
+        {
+            await MovingShop.Build(args[1..]).RunAsync();
+            return 0;
+        }
+
         if (args is not [NodeHost.ConsoleRole or NodeHost.WebRole or FarmNode.Role or FeatureNode.Role, ..])
         {
             await Console.Error.WriteLineAsync(

@@ -214,6 +214,11 @@ internal static class SampleMessages
         yield return new LeaseRequest(Table) { OwnLeaseMilliseconds = 125 };
         yield return new InterruptRequest(Identity.Name, NodeName.Parse("arbiter")) { MayRelay = true };
         yield return new LastNumbersRequest(Identity, Watches: false) { Enrols = true, AsksAll = true };
+        yield return CompareAndSetRequest.IsAbsent(Bytes("key")) with
+        {
+            Expected = Version,
+            ExpectsNoLaterRemoval = true,
+        };
     }
 
     public static IEnumerable<PeerReply> Replies()

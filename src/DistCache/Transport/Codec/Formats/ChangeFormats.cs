@@ -52,15 +52,20 @@ internal static class ChangeFormats
                     .Write(request.Deadline)
                     .Write(request.LockId.Span)
                     .Write(request.IsExpendable);
-                var hasEnd = request.EndsAt != 0 || request.LeavesTombstone || request.ReservesRetry;
+                var hasFlags = request.ReservesRetry || request.ExpectsNoLaterRemoval;
+                var hasEnd = request.EndsAt != 0 || request.LeavesTombstone || hasFlags;
                 if (request.Ticket != 0 || hasEnd)
                 {
                     writer.Write(request.Ticket).Write(request.Waits).Write(request.NextTicket);
                 }
 
-                if (request.ReservesRetry)
+                if (hasFlags)
                 {
-                    writer.Write(request.EndsAt).Write(request.LeavesTombstone).Write(request.ReservesRetry);
+                    writer
+                        .Write(request.EndsAt)
+                        .Write(request.LeavesTombstone)
+                        .Write(request.ReservesRetry)
+                        .Flag(request.ExpectsNoLaterRemoval);
                 }
                 else if (hasEnd)
                 {
@@ -91,6 +96,7 @@ internal static class ChangeFormats
                     EndsAt = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt64() : 0,
                     LeavesTombstone = reader.ReadFlag(),
                     ReservesRetry = reader.ReadFlag(),
+                    ExpectsNoLaterRemoval = reader.ReadFlag(),
                 };
             }
         ),

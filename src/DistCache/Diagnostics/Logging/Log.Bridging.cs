@@ -1,0 +1,25 @@
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Diagnostics;
+
+// The events from 170 to 172: the move from another cache.
+internal static partial class Log
+{
+    [LoggerMessage(170, LogLevel.Information, "The bridge runs the step {Step}. The old cache is {OldCache}.")]
+    public static partial void BridgeStarted(ILogger logger, string step, string oldCache);
+
+    [LoggerMessage(
+        171,
+        LogLevel.Warning,
+        "A read was answered, but the bridge could not bring its other cache up to date. "
+            + "Wait for the sessions' IdleTimeout after the last of these warnings before you deploy another BridgeStep."
+    )]
+    public static partial void BridgeReadIncomplete(ILogger logger, Exception exception);
+
+    [LoggerMessage(
+        172,
+        LogLevel.Warning,
+        "BridgeStep has no effect, because the application does not call AddDistCacheBridge. Add that call, or remove the setting."
+    )]
+    public static partial void BridgeStepUnused(ILogger logger);
+}
