@@ -24,6 +24,7 @@
         or starts-with($name, 'DistCache.Partitioning.')
         or starts-with($name, 'DistCache.Persistence.')
         or starts-with($name, 'DistCache.Protocol.')
+        or starts-with($name, 'DistCache.Bridging.')
         or starts-with($name, 'DistCache.RateLimiting.')
         or starts-with($name, 'DistCache.Replication.')
         or starts-with($name, 'DistCache.Restart.')

@@ -1,6 +1,7 @@
 using DistCache.Tests.Web;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 
 namespace DistCache.Tests.Bridging;
@@ -89,6 +90,16 @@ internal sealed class BridgeStepTests : BridgeTest
         await CacheOf(await StartAsync(BridgeStep.Copy, static services => services.AddDistCache())).SetStringAsync("key", "value");
 
         Assert.That(await Old.GetStringAsync("key"), Is.EqualTo("value"));
+    }
+
+    [Test]
+    public async Task Bridge_InATenantsContainer_IsRefused()
+    {
+        IServiceCollection? host = null;
+        await StartAloneAsync(services => AddBridge(host = services, BridgeStep.Copy));
+        await using var tenant = new ServiceCollection().Add(host!).AddDistCacheTenant("red").BuildServiceProvider();
+
+        Assert.That(tenant.GetService<IDistributedCache>, Throws.InvalidOperationException.With.Message.StartsWith("AddDistCacheBridge"));
     }
 
     [Test]

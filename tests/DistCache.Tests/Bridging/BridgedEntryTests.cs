@@ -184,8 +184,10 @@ internal sealed class BridgedEntryTests : BridgeTest
     }
 
     [Test]
+    [NonParallelizable]
     public async Task Read_InTheStepReturn_CorrectsTheOldCacheWithTheRestOfTheLifetime()
     {
+        using var corrected = new MetricCollector<long>(meterScope: null, "DistCache", "distcache.bridge.corrections");
         var cache = CacheOf(await StartAsync(BridgeStep.Return));
         await Old.SetStringAsync("removed", "outdated");
         await Stored.SetAsync(SessionKey, Session, new() { SlidingExpiration = Hour, AbsoluteExpirationRelativeToNow = 5 * Hour });
@@ -197,10 +199,13 @@ internal sealed class BridgedEntryTests : BridgeTest
         Assert.That(Old.LastOptions!.SlidingExpiration, Is.EqualTo(Hour));
         Assert.That(Old.LastOptions.AbsoluteExpirationRelativeToNow!.Value.TotalHours, Is.EqualTo(5).Within(0.1));
         Assert.That(await Old.GetAsync("removed"), Is.Null);
+        Assert.That(corrected.GetMeasurementSnapshot(), Has.Count.EqualTo(2));
     }
 
     [Test]
-    public async Task Session_ThatADecoratorHasScrambled_Moves([Values("UseSession", "UseDistCacheSession")] string call)
+    public async Task Session_ThatADecoratorHasScrambled_Moves(
+        [Values("UseSession", "UseDistCacheSession", "AddDistCacheSession")] string call
+    )
     {
         using var browser = new Browser();
         foreach (
@@ -225,7 +230,7 @@ internal sealed class BridgedEntryTests : BridgeTest
         {
             var create = services.Last(static service => service.ServiceType == typeof(IDistributedCache)).ImplementationFactory!;
             services.AddSingleton<IDistributedCache>(provider => new Scrambler((IDistributedCache)create(provider)));
-            services.AddSession();
+            _ = call == "AddDistCacheSession" ? services.AddDistCacheSession() : services.AddSession();
         }
     }
 

@@ -2,10 +2,8 @@ using DistCache.Bridging;
 using DistCache.Diagnostics;
 using DistCache.Guarding;
 using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Session;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 
@@ -52,17 +50,7 @@ internal sealed class BridgeRegistration(IServiceProvider provider, ServiceDescr
         services.Configure<DistCacheOptions>(static options => options.HasBridge = true);
         services.AddSingleton(provider => new BridgeRegistration(provider, oldCache)).AddHostedService<BridgeService>();
         CacheRegistration.AddInFront(services, static provider => provider.GetRequiredService<BridgeRegistration>().Cache);
-
-        // AddSession adds its store only if there is none.
-        var sessions = services.LastOrDefault(static service => service.ServiceType == typeof(ISessionStore) && !service.IsKeyedService)
-            ?? ServiceDescriptor.Transient<ISessionStore, DistributedSessionStore>();
-        services.Add(
-            new(
-                typeof(ISessionStore),
-                provider => new NotedSessions((ISessionStore)InnerService.Create(provider, sessions)),
-                sessions.Lifetime
-            )
-        );
+        SessionNoting.Add(services);
     }
 
     public static void WarnIfUnused(DistCacheOptions options, ILogger logger)
@@ -89,6 +77,11 @@ internal sealed class BridgeRegistration(IServiceProvider provider, ServiceDescr
 
     private BridgedCache Create()
     {
+        if (Tenant.Of(provider) is { } tenant)
+        {
+            throw tenant.Refuse("AddDistCacheBridge");
+        }
+
         var shared = provider.GetRequiredService<NodeShare>().Shared;
         var step = shared.Node.Options.BridgeStep
             ?? throw new InvalidOperationException(
@@ -128,7 +121,7 @@ internal sealed class BridgeRegistration(IServiceProvider provider, ServiceDescr
         }
 
         var created = oldCache.Lifetime == ServiceLifetime.Scoped ? null : InnerService.Create(provider, oldCache);
-        return created is IDistributedCache cache && !provider.GetRequiredService<CacheRegistration>().IsResolved
+        return created is IDistributedCache cache && !CacheRegistration.IsResolvedIn(provider)
             ? cache
             : throw new InvalidOperationException(
                 "The IDistributedCache before AddDistCacheBridge is scoped or wraps DistCache, so it cannot be the old cache. "

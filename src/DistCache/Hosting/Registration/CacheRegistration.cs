@@ -1,3 +1,4 @@
+using DistCache.Bridging;
 using DistCache.Caches;
 using DistCache.Diagnostics;
 using Microsoft.Extensions.Caching.Distributed;
@@ -13,8 +14,6 @@ namespace DistCache.Hosting;
 internal sealed class CacheRegistration
 {
     private volatile bool _isResolved;
-
-    public bool IsResolved => _isResolved;
 
     /// <summary>The last cache that the application has registered, even if the node's cache has replaced it.</summary>
     public static ServiceDescriptor? FindForeign(IServiceCollection services) =>
@@ -106,9 +105,9 @@ internal sealed class CacheRegistration
 
     /// <summary>Whether the cache that a provider has resolved wraps the node's cache.</summary>
     public static bool IsDecorator(IServiceProvider provider, IDistributedCache cache) =>
-        cache is not InstrumentedCache && IsResolvedIn(provider);
+        cache is not (InstrumentedCache or BridgedCache) && IsResolvedIn(provider);
 
-    private static bool IsResolvedIn(IServiceProvider provider) => provider.GetService<CacheRegistration>() is { _isResolved: true };
+    public static bool IsResolvedIn(IServiceProvider provider) => provider.GetService<CacheRegistration>() is { _isResolved: true };
 
     private static ServiceDescriptor? FindPresent(IServiceCollection services) =>
         services.LastOrDefault(static service => service.ServiceType == typeof(IDistributedCache) && !service.IsKeyedService);

@@ -1,4 +1,5 @@
 using DistCache;
+using DistCache.Bridging;
 using DistCache.Hosting;
 using DistCache.Web;
 using Microsoft.AspNetCore.DataProtection;
@@ -32,6 +33,8 @@ public static class DistCacheSessionExtensions
             ?? throw new InvalidOperationException("UseDistCacheSession needs a cache. Call builder.AddDistCache().");
         var registered = services.GetService<ISessionStore>()
             ?? throw new InvalidOperationException("UseDistCacheSession needs the session services. Call builder.Services.AddSession().");
+        var noted = registered as NotedSessions;
+        registered = noted?.Inner ?? registered;
         if (registered is not SelfSavingSessionStore && registered.GetType() != typeof(DistributedSessionStore))
         {
             throw new InvalidOperationException(
@@ -45,7 +48,8 @@ public static class DistCacheSessionExtensions
         var protection = services.GetRequiredService<IDataProtectionProvider>();
         var time = services.GetRequiredService<TimeProvider>();
         var assets = new StaticAssetRequests(services.GetService<EndpointDataSource>());
-        var store = (registered as SelfSavingSessionStore)?.Inner ?? SessionRegistration.CreateStore(services);
+        ISessionStore store = (registered as SelfSavingSessionStore)?.Inner ?? SessionRegistration.CreateStore(services);
+        store = noted is null ? store : new NotedSessions(store);
         return app.Use(next =>
         {
             var requests = new SessionRequests(next, assets, time, node.Logger);

@@ -19,6 +19,12 @@ internal static class SessionRegistration
         services.AddDataProtection();
         services.TryAddTransient<ISessionStore, DistributedSessionStore>();
         var present = services.Last(static service => service.ServiceType == typeof(ISessionStore) && !service.IsKeyedService);
+        if (present.ImplementationFactory?.Target is SessionNoting noting)
+        {
+            services[services.IndexOf(present)] = noting.Inner;
+            return SessionNoting.Add(Add(services));
+        }
+
         if (present.ImplementationFactory == CreateService)
         {
             return services;

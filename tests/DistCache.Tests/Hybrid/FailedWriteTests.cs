@@ -4,7 +4,7 @@ using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 
-namespace DistCache.Tests.Hybrid.Differential;
+namespace DistCache.Tests.Hybrid;
 
 /// <summary>Both caches in an outage. A node that has left its cluster cannot write.</summary>
 [CancelAfter(Patience.Milliseconds)]
