@@ -7,7 +7,8 @@ namespace DistCache.Caches;
 /// <summary>Serializes and deserializes the objects of the typed methods of <see cref="IDistCache"/>.</summary>
 /// <param name="serializers">Gives the application's serializers. It is called late, because a serializer may depend on the cache.</param>
 /// <param name="losses">Reports types that lose data; null if there is no log.</param>
-internal sealed class TypedValues(Func<SerializerTable> serializers, ILossPolicy? losses)
+/// <param name="stamps">False if the application wants plain JSON.</param>
+internal sealed class TypedValues(Func<SerializerTable> serializers, ILossPolicy? losses, bool stamps = false)
 {
     private SerializerTable? _serializers;
 
@@ -43,7 +44,8 @@ internal sealed class TypedValues(Func<SerializerTable> serializers, ILossPolicy
         losses?.Admits(value, payload, serializer);
 
         // Applications also read these values as bytes, so a value is stamped only if its members do not show its shape.
-        return value is not null && TypeShape.Of(serializer) is { IsAmbiguous: true } shape
+        // A single enum stays a plain number or text.
+        return stamps && payload.Span is [(byte)'{' or (byte)'[', ..] && TypeShape.Of(serializer) is { IsAmbiguous: true } shape
             ? new StampedJson(payload, shape.Hash, Rest: default).ToBytes()
             : payload;
     }

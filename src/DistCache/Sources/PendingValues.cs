@@ -17,7 +17,7 @@ internal sealed class PendingValues<TValue>(SourceContext source, IHybridCacheSe
     where TValue : class
 {
     private readonly LogThrottle _partialSaves = new(TimeSpan.FromMinutes(1), source.Time);
-    private readonly LogThrottle _olderReads = new(TimeSpan.FromMinutes(1), source.Time);
+    private readonly LogThrottle _partialReads = new(TimeSpan.FromMinutes(1), source.Time);
 
     /// <summary>Adds to a serialized value what other builds need to convert it.</summary>
     public ReadOnlyMemory<byte> Stamp(ReadOnlyMemory<byte> serialized) =>
@@ -30,7 +30,7 @@ internal sealed class PendingValues<TValue>(SourceContext source, IHybridCacheSe
         converts && TypeShape.Of(serializer)?.Judge(StampedJson.Read(bytes)) == ShapeFit.Other;
 
     /// <summary>
-    /// The value for a caller, and whether it has all that was written. If the value cannot be converted, the caller gets the row.
+    /// The value for a caller, and whether it has all that was written. Null if it cannot be converted.
     /// </summary>
     public async ValueTask<(TValue? Value, bool IsLossless)> ReadAsync(ReadOnlyMemory<byte> bytes, Func<ValueTask<TValue?>> loadRow)
     {
@@ -43,22 +43,30 @@ internal sealed class PendingValues<TValue>(SourceContext source, IHybridCacheSe
         var conversion = Convert(bytes, row);
         try
         {
-            return conversion.Obstacle is null ? (Deserialize(conversion.Json), conversion.Surplus is null) : (row, false);
+            return conversion.Obstacle is null ? (Deserialize(conversion.Json), conversion.Surplus is null) : (null, false);
         }
         catch (JsonException)
         {
             // A member has another type now.
-            return (row, false);
+            return (null, false);
         }
     }
 
-    /// <summary>Reports that a caller has got a value that is not lossless.</summary>
-    public void ReportIncompleteRead()
+    /// <summary>Reports that a caller gets a value that is not lossless.</summary>
+    /// <exception cref="InvalidOperationException">A caller that changed the older row would replace the pending value.</exception>
+    public TValue AdmitIncomplete(TValue? value)
     {
-        if (_olderReads.TryPass())
+        if (value is null)
+        {
+            throw StaysPending("this build cannot read it");
+        }
+
+        if (_partialReads.TryPass())
         {
             Log.PendingValueReadInPart(source.Logger, source.Name, typeof(TValue));
         }
+
+        return value;
     }
 
     /// <summary>The value for the database.</summary>
@@ -68,10 +76,7 @@ internal sealed class PendingValues<TValue>(SourceContext source, IHybridCacheSe
         var conversion = IsForeign(bytes) ? Convert(bytes, await loadRow().ConfigureAwait(false)) : null;
         if (conversion?.Obstacle is { } obstacle)
         {
-            throw new InvalidOperationException(
-                $"A value of \"{source.Name}\" was written for another shape of {typeof(TValue)}, and stays pending: {obstacle}. "
-                    + "Write the key again, or deploy a class that can read the value."
-            );
+            throw StaysPending(obstacle);
         }
 
         if (conversion?.Surplus is { } surplus && _partialSaves.TryPass())
@@ -87,6 +92,12 @@ internal sealed class PendingValues<TValue>(SourceContext source, IHybridCacheSe
     public TValue? Deserialize(ReadOnlyMemory<byte>? value) =>
         value is { } bytes ? serializer.Deserialize(new ReadOnlySequence<byte>(bytes)) : null;
 
+    private InvalidOperationException StaysPending(string obstacle) =>
+        new(
+            $"A value of \"{source.Name}\" was written for another shape of {typeof(TValue)}, and stays pending: {obstacle}. "
+                + "Write the key again, or deploy a class that can read the value."
+        );
+
     private ShapeConversion Convert(ReadOnlyMemory<byte> bytes, TValue? row)
     {
         var stored = new ArrayBufferWriter<byte>();
@@ -95,6 +106,8 @@ internal sealed class PendingValues<TValue>(SourceContext source, IHybridCacheSe
             serializer.Serialize(row, stored);
         }
 
-        return ShapeConversion.Run(StampedJson.Read(bytes), TypeShape.Of(serializer)!, stored.WrittenMemory);
+        var mayBeLost = source.Options.MayBeLost.ToHashSet(StringComparer.Ordinal);
+        var isRowWhole = row is null || RoundTrip.FindLoss(row, stored.WrittenMemory, serializer, mayBeLost) is null;
+        return ShapeConversion.Run(StampedJson.Read(bytes), TypeShape.Of(serializer)!, stored.WrittenMemory, isRowWhole);
     }
 }

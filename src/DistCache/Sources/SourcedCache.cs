@@ -328,8 +328,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
                     || !await _writer.WaitForSaveAsync(text, record.Value, cancellationToken).ConfigureAwait(false)
                 )
                 {
-                    _pending.ReportIncompleteRead();
-                    return value;
+                    return _pending.AdmitIncomplete(value);
                 }
             }
         }

@@ -127,10 +127,10 @@ internal sealed class ChangedClassTests
         var finished = ((ISource)Old(node)).Writer.Unfinished.FinishAsync("1");
         await Wait.UntilAsync(() => _log.Lines.Any(static line => line.Contains("renamed to /Cents", StringComparison.Ordinal)));
         Assert.That(finished.IsCompleted, Is.False);
-        await RaisePriceAsync(node, 1);
+        await Assert.ThatAsync(() => RaisePriceAsync(node, 1), Throws.InvalidOperationException.With.Message.Contains("stays pending"));
+        await Old(node).SetAsync(1, new Before.Article("lamp", 5), Token);
         await finished.WaitAsync(Token);
-        Assert.That(_table[1].Cents, Is.EqualTo(1));
-        Assert.That(_log.Lines, Has.One.Contains("returned the older row"));
+        Assert.That(_table[1].Cents, Is.EqualTo(5));
     }
 
     [Test]
@@ -138,17 +138,19 @@ internal sealed class ChangedClassTests
     {
         var cache = (await StartAsync(isNew: true)).GetRequiredService<IDistCache>();
         await cache.SetAsync("article", new Before.Article("lamp", 1), cancellationToken: Token);
-        await cache.SetAsync("status", Before.Status.Paid, cancellationToken: Token);
+        await cache.SetAsync("status", new[] { Before.Status.Paid }, cancellationToken: Token);
+        await cache.SetAsync("number", Before.Status.Paid, cancellationToken: Token);
+        Assert.That((await cache.GetAsync("number", Token))!.Value.Length, Is.EqualTo(1));
         await cache.GetAsync<Before.Article>("article", Token);
-        await cache.GetAsync<Before.Status>("status", Token);
+        await cache.GetAsync<Before.Status[]>("status", Token);
         Assert.That(_log.Lines, Has.None.Contains("another shape"));
         Assert.That(Encoding.UTF8.GetString((await cache.GetAsync("article", Token))!.Value.Span), Does.EndWith("}"));
 
         Assert.That((await cache.GetAsync<After.Article>("article", Token))!.Value.Stock, Is.Zero);
         await cache.GetAsync<After.Article>("article", Token);
-        await cache.UpdateAsync<After.Status>("status", static status => status, cancellationToken: Token);
+        await cache.UpdateAsync<After.Status[]>("status", static status => status!, cancellationToken: Token);
         Assert.That(_log.Lines, Has.One.Contains($"{typeof(After.Article)} was returned"));
-        Assert.That(_log.Lines, Has.One.Contains($"{typeof(After.Status)} was returned"));
+        Assert.That(_log.Lines, Has.One.Contains($"{typeof(After.Status[])} was returned"));
     }
 
     private static SourcedCache<int, Before.Article> Old(IServiceProvider node) =>

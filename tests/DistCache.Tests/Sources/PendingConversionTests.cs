@@ -82,6 +82,14 @@ internal sealed class PendingConversionTests
         await Assert.ThatAsync(() => SaveAsync<After.Payment, Before.Payment>(new After.Cash(), new Before.Card("")), StaysPending);
     }
 
+    [Test]
+    public async Task ComputedMember_NeedsNoRow() =>
+        Assert.That(await SaveAsync(new Before.Article[] { new("a", 2) }, new Taxed[] { new("a", 1) }), Is.EqualTo([new Taxed("a", 2)]));
+
+    [Test]
+    public Task Column_ThatTheRowsJsonOmits_IsNotOverwritten() =>
+        Assert.ThatAsync(() => SaveAsync(new Before.Article("a", 2), new Listed("a", 1) { IsActive = false }, Omitting), StaysPending);
+
     private static async Task<TRow> SaveAsync<TValue, TRow>(
         TValue value,
         TRow row,
@@ -96,5 +104,15 @@ internal sealed class PendingConversionTests
         var reader = new PendingValues<Parcel<TRow>>(source, format.CreateSerializer<Parcel<TRow>>(), converts: true);
         var record = isStamped ? writer.Stamp(bytes.WrittenMemory) : bytes.WrittenMemory;
         return (await reader.ReadForSaveAsync(record, () => new(new Parcel<TRow>(row)))).Value;
+    }
+
+    private sealed record Taxed(string Name, int Cents)
+    {
+        public int Tax => Cents / 5;
+    }
+
+    private sealed record Listed(string Name, int Cents)
+    {
+        public bool IsActive { get; set; } = true;
     }
 }

@@ -31,7 +31,7 @@ internal static partial class Log
     [LoggerMessage(
         711,
         LogLevel.Warning,
-        "A read of {Source} returned the older row or a part of a write-behind value, because that value does not fit {Type} in this build "
+        "A read of {Source} returned only a part of a write-behind value, because that value does not fit {Type} in this build "
             + "and has not been saved yet. Event 700 says why a save fails. Reported at most once a minute."
     )]
     public static partial void PendingValueReadInPart(ILogger logger, string source, Type type);

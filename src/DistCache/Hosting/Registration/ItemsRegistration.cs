@@ -13,6 +13,10 @@ internal static class ItemsRegistration
             .Use()
             .Items.WithPrefix(
                 Tenant.PrefixOf(provider) + keyPrefix,
-                new TypedValues(provider.GetRequiredService<SerializerTable>, provider.GetRequiredService<LossWarning>())
+                new TypedValues(
+                    provider.GetRequiredService<SerializerTable>,
+                    provider.GetRequiredService<LossWarning>(),
+                    provider.GetRequiredService<Node>().Options.Hybrid.ReloadChangedTypes
+                )
             );
 }

@@ -121,7 +121,8 @@ internal sealed class ShapeBuilder
             var member = new MemberShape(
                 Add(property.PropertyType, property.CustomConverter),
                 MayBeOmitted(property),
-                IsNullable(property.PropertyType)
+                IsNullable(property.PropertyType),
+                IsComputed(property)
             );
             shape.Members[property.Name] = member;
             _isAmbiguous |= member.MayBeOmitted;
@@ -139,11 +140,19 @@ internal sealed class ShapeBuilder
             && IsNullable(property.PropertyType)
         );
 
+    /// <summary>An object or a collection without a setter may still be filled in place.</summary>
+    private static bool IsComputed(JsonPropertyInfo property) =>
+        property is { Set: null, AssociatedParameter: null }
+        && (property.PropertyType.IsValueType || property.PropertyType == typeof(string));
+
     private static bool IsNullable(Type type) => !type.IsValueType || Nullable.GetUnderlyingType(type) is not null;
 
     private void AddDerived(JsonPolymorphismOptions? polymorphism, ValueShape shape)
     {
         shape.Discriminator = polymorphism?.TypeDiscriminatorPropertyName;
+
+        // A derived type without a discriminator adds its members to those of its base.
+        shape.HasExtensionData |= polymorphism?.DerivedTypes.Any(static derived => derived.TypeDiscriminator is null) == true;
         var named = (polymorphism?.DerivedTypes ?? [])
             .Where(static derived => derived.TypeDiscriminator is not null)
             .Select(static derived =>

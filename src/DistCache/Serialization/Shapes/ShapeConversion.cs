@@ -38,14 +38,15 @@ internal sealed class ShapeConversion
     /// <param name="value">The pending value.</param>
     /// <param name="shape">The reader's shape.</param>
     /// <param name="row">The row as JSON of the reader's shape; empty if there is no row.</param>
-    public static ShapeConversion Run(in StampedJson value, TypeShape shape, ReadOnlyMemory<byte> row)
+    /// <param name="isRowWhole">False if that JSON has lost data of the row, so that nothing may be taken from it.</param>
+    public static ShapeConversion Run(in StampedJson value, TypeShape shape, ReadOnlyMemory<byte> row, bool isRowWhole)
     {
         var bytes = new ArrayBufferWriter<byte>();
         using var output = new Utf8JsonWriter(bytes);
         using var pending = shape.Parse(value.Json);
         using var stored = row.IsEmpty ? null : shape.Parse(row);
         var conversion = new ShapeConversion(output, value.Hash == 0 ? null : ValueNotes.Read(value.Rest));
-        conversion.Write(pending.RootElement, stored?.RootElement ?? default(JsonElement), shape.Root, path: "");
+        conversion.Write(pending.RootElement, isRowWhole ? stored?.RootElement ?? default(JsonElement) : null, shape.Root, path: "");
         output.Flush();
         conversion.Json = bytes.WrittenMemory;
         if (conversion is { Surplus: { } surplus, _lacking: { } lacking })
@@ -152,7 +153,7 @@ internal sealed class ShapeConversion
         }
 
         Surplus ??= surplus;
-        foreach (var (name, member) in absent)
+        foreach (var (name, member) in absent.Where(static one => !one.Value.IsComputed))
         {
             WriteAbsent(name, member, PartOf(row, name), ValueShape.PathOf(path, name), surplus);
         }

@@ -69,4 +69,5 @@ internal sealed class ValueShape
 /// <param name="Shape">The shape of its value.</param>
 /// <param name="MayBeOmitted">The serializer leaves the member out for some values, such as null.</param>
 /// <param name="IsNullable">The default value of the member is null.</param>
-internal sealed record MemberShape(ValueShape Shape, bool MayBeOmitted, bool IsNullable);
+/// <param name="IsComputed">The serializer writes the member, but never reads it.</param>
+internal sealed record MemberShape(ValueShape Shape, bool MayBeOmitted, bool IsNullable, bool IsComputed);
