@@ -1,6 +1,7 @@
 using System.Security.Claims;
 using System.Security.Cryptography;
 using Microsoft.AspNetCore.Authentication;
+using Microsoft.AspNetCore.Authentication.BearerToken;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.Http;
@@ -10,6 +11,7 @@ using Microsoft.AspNetCore.SignalR.Protocol;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Options;
 
 namespace DistCache.Integrations.Tests;
 
@@ -50,6 +52,42 @@ internal sealed class TenantWebTests(Copying copying)
 
         Assert.That(CookiesOf(host.Tenant("red")).Unprotect(cookie), Is.EqualTo("ann"));
         Assert.Throws<CryptographicException>(() => CookiesOf(host.Tenant("blue")).Unprotect(cookie));
+    }
+
+    [Test]
+    public async Task Cookie_OfTenantsWithOneApplicationName_IsTheTenants()
+    {
+        await using var host = await TenantHost.StartAsync(copying, services => UseRing(services, StoredKeyRing.Use));
+        var cookie = CookiesOf(host.Tenant("red", Name)).Protect("ann");
+
+        Assert.Throws<CryptographicException>(() => CookiesOf(host.Tenant("blue", Name)).Unprotect(cookie));
+
+        static void Name(IServiceCollection services) => services.AddDataProtection().SetApplicationName("site");
+    }
+
+    [Test]
+    public async Task Cookie_WithoutDerivedKeys_IsTheTenants()
+    {
+        var services = new ServiceCollection();
+        services.AddDistCache().AddDataProtection().PersistKeysToFileSystem(NewDisk());
+        await using var red = new ServiceCollection().Add(services).AddDistCacheTenant("red").BuildServiceProvider();
+        await using var blue = new ServiceCollection().Add(services).AddDistCacheTenant("blue").BuildServiceProvider();
+        var cookie = CookiesOf(red).Protect("ann");
+
+        Assert.Throws<CryptographicException>(() => CookiesOf(blue).Unprotect(cookie));
+    }
+
+    [Test]
+    public async Task BearerToken_IsTheTenants()
+    {
+        await using var host = await TenantHost.StartAsync(copying, static services => services.AddAuthentication().AddBearerToken("api"));
+        var token = TokensOf("red").Protect(new(new ClaimsPrincipal(), "api"));
+
+        Assert.That(TokensOf("red").Unprotect(token), Is.Not.Null);
+        Assert.That(TokensOf("blue").Unprotect(token), Is.Null);
+
+        ISecureDataFormat<AuthenticationTicket> TokensOf(string tenant) =>
+            host.Tenant(tenant).Get<IOptionsMonitor<BearerTokenOptions>>().Get("api").BearerTokenProtector;
     }
 
     [Test]

@@ -25,7 +25,7 @@ internal static partial class Log
     [LoggerMessage(
         162,
         LogLevel.Warning,
-        "The cluster singleton {Name} will not run, because it was added to a container that has the host's running services. "
+        "The cluster singleton {Name} may not run, because it was added to a container that has the host's running services. "
             + "Call AddClusterSingleton for the host."
     )]
     public static partial void SingletonInCopy(ILogger logger, string name);

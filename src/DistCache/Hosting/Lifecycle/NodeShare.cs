@@ -61,7 +61,7 @@ internal sealed class NodeShare : INodeShare, IAsyncDisposable, IDisposable
 
     public Tenant? Tenant { get; }
 
-    /// <summary>Identifies the container for <see cref="CopyWatch"/>.</summary>
+    /// <summary>Identifies the container for <see cref="SharedKeysWatch"/>.</summary>
     public IOptions<DistCacheOptions> Options { get; }
 
     /// <summary>This provider's hosted services start and stop the node.</summary>

@@ -148,7 +148,7 @@ internal sealed class CacheRegistration
     {
         provider.GetRequiredService<CacheRegistration>()._isResolved = true;
         var cache = provider.GetRequiredService<NodeLife>().Use().Distributed;
-        CopyWatch.Notice(provider);
+        SharedKeysWatch.Notice(provider);
         return Tenant.Of(provider) is { } tenant ? cache.WithPrefix(tenant.Prefix) : cache;
     }
 

@@ -338,7 +338,7 @@ public static class DistCacheServiceCollectionExtensions
         services.TryAddSingleton(TimeProvider.System);
         services.TryAddSingleton(new NodePlaces(services));
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IConfigureOptions<HostOptions>, HostClaim>());
-        services.TryAddEnumerable(ServiceDescriptor.Transient<IPostConfigureOptions<RouteOptions>, CopyWatch>());
+        services.TryAddEnumerable(ServiceDescriptor.Transient<IPostConfigureOptions<RouteOptions>, SharedKeysWatch>());
         services.TryAddSingleton(NodeFactory.Create);
         services.TryAddSingleton(static provider => provider.GetRequiredService<NodeShare>().Shared.Node);
         services.TryAddSingleton(static provider => provider.GetRequiredService<NodeShare>().Shared.Life);

@@ -18,7 +18,7 @@ internal static class HybridRegistration
     {
         var shared = provider.GetRequiredService<NodeShare>().Shared;
         var store = shared.Life.Use().Hybrid;
-        CopyWatch.Notice(provider);
+        SharedKeysWatch.Notice(provider);
         var scope = Tenant.Of(provider)?.ScopeOf(serviceKey) ?? serviceKey;
         var prefix = scope is null ? KeySpaces.Hybrid.Text : $"{KeySpaces.KeyedHybrid.Text}{scope}{End}";
         return new ClusterHybridCache(

@@ -48,7 +48,8 @@ public static class DistCacheClusterSingletonExtensions
             services.AddScoped(static provider => provider.GetRequiredService<SingletonScope>().Term);
             InnerService.Register(services);
         }
-        else if (services.Select(static service => service.ImplementationInstance).OfType<NodeShare>().FirstOrDefault() is { } host)
+
+        if (services.Select(static service => service.ImplementationInstance).OfType<NodeShare>().FirstOrDefault() is { } host)
         {
             Log.SingletonInCopy(host.Shared.Node.Logger, name);
         }

@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.AspNetCore.Antiforgery;
-using Microsoft.AspNetCore.Authentication.Cookies;
+using Microsoft.AspNetCore.Authentication;
+using Microsoft.AspNetCore.Authentication.BearerToken;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.DataProtection.KeyManagement;
 using Microsoft.AspNetCore.OutputCaching;
@@ -29,7 +30,7 @@ internal static class CopiedServices
         typeof(IDataProtectionProvider),
         typeof(IKeyManager),
         typeof(IPostConfigureOptions<AntiforgeryOptions>),
-        typeof(IPostConfigureOptions<CookieAuthenticationOptions>),
+        typeof(IConfigureOptions<BearerTokenOptions>),
     ];
 
     /// <summary>The host's registrations; null if the services are these very registrations, or have no node.</summary>
@@ -89,7 +90,14 @@ internal static class CopiedServices
         type.Assembly == typeof(Tenant).Assembly
         || Caches.Contains(type)
         || WebServices.Contains(type)
+        || SetsUpAuthentication(type)
         || type.FullName == "Medallion.Threading.IDistributedLockProvider";
+
+    /// <summary>Such a service gives a scheme the protector of its cookies or of its state.</summary>
+    private static bool SetsUpAuthentication(Type type) =>
+        type.GenericTypeArguments is [var options]
+        && type.GetGenericTypeDefinition() == typeof(IPostConfigureOptions<>)
+        && options.IsAssignableTo(typeof(AuthenticationSchemeOptions));
 
     private static ServiceDescriptor RestoreOne(ServiceDescriptor copy, ServiceDescriptor[] originals, IServiceProvider host, bool isFirst)
     {

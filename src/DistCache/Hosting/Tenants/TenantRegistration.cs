@@ -51,7 +51,16 @@ internal sealed class TenantRegistration
         DataProtectionRegistration.WrapAgainIfReplaced(_services);
 
         // A Data Protection provider that replaces ours reads these options, and so runs Verify.
-        _services.AddOptions<DataProtectionOptions>().PostConfigure<Tenant>(static (_, _) => { });
+        _services.AddOptions<DataProtectionOptions>().PostConfigure<Tenant, IServiceProvider>(SeparateCookies);
+    }
+
+    /// <summary>With <c>AddDistCacheDataProtection</c>, <see cref="KeySetup"/> does this.</summary>
+    private void SeparateCookies(DataProtectionOptions options, Tenant tenant, IServiceProvider provider)
+    {
+        if (!_services.Any(static service => service.ServiceType == typeof(KeySetup)) && !tenant.IsSeparatedBy(options, provider))
+        {
+            options.ApplicationDiscriminator = tenant.Prefix + options.ApplicationDiscriminator;
+        }
     }
 
     /// <summary>Runs at the first use of any feature, and so also sees the calls that follow <c>AddDistCacheTenant</c>.</summary>

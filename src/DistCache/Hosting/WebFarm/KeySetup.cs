@@ -52,19 +52,9 @@ internal sealed class KeySetup : IDisposable
         }
 
         var tenant = Tenant.Of(services);
-        if (
-            isRepeated
-            && tenant is null
-            && !_isStrict
-            && _storedRing == StoredKeyRing.None
-            && keyManagement.Value.XmlRepository is not null
-        )
+        if (isRepeated && tenant is null)
         {
-            // Such a program works with its stored keys, so only Strict refuses it.
-            ReportUnused(
-                "AddDistCacheDataProtection in a copied container",
-                "the copy stores its own keys. Deploy all instances with DataProtection.StoredKeyRing set to Use, and then with Accept"
-            );
+            ReportRepeatedCall(storesKeys: keyManagement.Value.XmlRepository is not null);
             return;
         }
 
@@ -100,7 +90,7 @@ internal sealed class KeySetup : IDisposable
         HasProvider = true;
         if (_derived?.GetRequiredService<IDataProtectionProvider>() is not { } derived)
         {
-            if (FindTenantWithNameOfHost() is not null)
+            if (FindUnseparatedTenant() is not null)
             {
                 return CreateStored(original);
             }
@@ -144,6 +134,19 @@ internal sealed class KeySetup : IDisposable
             );
 
         static bool IsOfApplication(object service) => service.GetType().Assembly != typeof(DataProtectionOptions).Assembly;
+    }
+
+    /// <summary>Without a tenant, derived keys would let the copies read each other's cookies. So the call has no effect.</summary>
+    private void ReportRepeatedCall(bool storesKeys)
+    {
+        const string Call = "AddDistCacheDataProtection in a copied container";
+        const string Reason = "the copy has registered its own Data Protection. Call AddDistCacheTenant in the copy, or remove this call";
+        if (_isStrict && storesKeys && _storedRing == StoredKeyRing.None)
+        {
+            throw new InvalidOperationException($"{Call} has no effect, because {Reason}. Strict refuses a call without effect.");
+        }
+
+        Log.WebSettingUnused(Logger, Call, Reason);
     }
 
     private void CheckKeyManagement(KeyManagementOptions options)
@@ -192,19 +195,14 @@ internal sealed class KeySetup : IDisposable
     private IDataProtectionProvider CreateStored(ServiceDescriptor original)
     {
         var stored = Create<IDataProtectionProvider>(original);
-        return FindTenantWithNameOfHost() is { } tenant ? stored.CreateProtector(tenant.Prefix) : stored;
+        return FindUnseparatedTenant() is { } tenant ? stored.CreateProtector(tenant.Prefix) : stored;
     }
 
-    /// <summary>Stored keys separate only a tenant with its own application name. That tenant's cookies must stay readable.</summary>
-    private Tenant? FindTenantWithNameOfHost()
-    {
-        return Tenant.Of(_services) is { } tenant && NameIn(_services) == NameIn(_services.GetRequiredService<NodeShare>().Shared.Services)
+    private Tenant? FindUnseparatedTenant() =>
+        Tenant.Of(_services) is { } tenant
+        && !tenant.IsSeparatedBy(_services.GetRequiredService<IOptions<DataProtectionOptions>>().Value, _services)
             ? tenant
             : null;
-
-        static string? NameIn(IServiceProvider services) =>
-            services.GetRequiredService<IOptions<DataProtectionOptions>>().Value.ApplicationDiscriminator;
-    }
 
     private T Create<T>(ServiceDescriptor original) => (T)InnerService.Create(_services, original);
 

@@ -76,6 +76,9 @@ internal sealed class PreloadedSession(
     /// <summary>Why the last save has failed; null if it has succeeded, or has only repeated a failed save.</summary>
     public Exception? FirstFailure { get; private set; }
 
+    /// <summary>False for a session that later middleware has taken away from its request.</summary>
+    public bool WasCommitted { get; private set; }
+
     private bool IsUsed => _inner is not null || _wasLoadCalled;
 
     private bool NeedsRenewal => _isShared && !IsFresh;
@@ -132,10 +135,13 @@ internal sealed class PreloadedSession(
     }
 
     /// <summary>Writes the changes. If there are none, restarts the idle time-out, so that a long response can keep its session.</summary>
-    public Task CommitAsync(CancellationToken cancellationToken = default) =>
-        _changes is not null ? WriteAsync(_changes, cancellationToken)
-        : NeedsRenewal ? RenewAsync(cancellationToken)
-        : Task.CompletedTask;
+    public Task CommitAsync(CancellationToken cancellationToken = default)
+    {
+        WasCommitted = true;
+        return _changes is not null ? WriteAsync(_changes, cancellationToken)
+            : NeedsRenewal ? RenewAsync(cancellationToken)
+            : Task.CompletedTask;
+    }
 
     /// <summary>Waits for the renewal that the first use has begun, and renews again if the request has taken long since.</summary>
     /// <param name="keepsAlive">Whether the request restarts the idle time-out even if it has not used the session.</param>

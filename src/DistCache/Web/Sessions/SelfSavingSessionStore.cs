@@ -40,8 +40,16 @@ internal sealed class SelfSavingSessionStore(SessionStore store, IHttpContextAcc
     {
         if (context.Features.Get<ISessionFeature>() is { } feature)
         {
-            // Later middleware may have wrapped or removed the session.
-            return session.NeedsSave && feature.Session is { } current ? current.CommitAsync() : Task.CompletedTask;
+            // Later middleware may have wrapped or removed the session. A second UseSession has a session and a callback of its own.
+            return session.NeedsSave && feature.Session is { } current
+                ? (current is PreloadedSession ? session : current).CommitAsync()
+                : Task.CompletedTask;
+        }
+
+        // A callback of the endpoint has changed the session after the middleware's commit.
+        if (session is { NeedsSave: true, WasCommitted: true })
+        {
+            return session.CommitAsync();
         }
 
         // A response without a body starts after the middleware's own commit, whose failure the middleware only logs. If that commit has

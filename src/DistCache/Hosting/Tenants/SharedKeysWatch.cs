@@ -8,7 +8,7 @@ namespace DistCache.Hosting;
 /// Notices a container that has the host's singletons and no tenant. Such a copy runs none of our singleton factories. It does create
 /// this transient service when it sets up its routing. A plain copy is noticed by its own <see cref="NodeShare"/>.
 /// </summary>
-internal sealed class CopyWatch(IServiceProvider services) : IPostConfigureOptions<RouteOptions>
+internal sealed class SharedKeysWatch(IServiceProvider services) : IPostConfigureOptions<RouteOptions>
 {
     public static void Notice(IServiceProvider provider)
     {
@@ -28,7 +28,7 @@ internal sealed class CopyWatch(IServiceProvider services) : IPostConfigureOptio
             var options = provider.GetRequiredService<IOptions<DistCacheOptions>>().Value;
             host.Shared.WarnIfIgnored(host.Shared.Settings with { Options = options });
         }
-        catch (OptionsValidationException)
+        catch (Exception)
         {
             // Invalid options are not the host's, and have no effect either.
             host.Shared.WarnIfIgnored(settings: null);
