@@ -1,8 +1,10 @@
 using System.Text.Json;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.Hybrid;
+using Microsoft.Extensions.Caching.Memory;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 
 namespace DistCache.Integrations.Tests;
 
@@ -54,6 +56,25 @@ internal sealed class ContainerTests
         {
             Assert.That(host.Services.GetRequiredService(type), Is.Not.SameAs(host.Services.GetRequiredKeyedService(type, "a")));
         }
+    }
+
+    [Test]
+    public async Task Bridge_InAnyContainer_WritesBothCaches([Values] Container container)
+    {
+        IDistributedCache? old = null;
+        using var host = container.Build(services =>
+            services
+                .AddSingleton(_ => old = new MemoryDistributedCache(Options.Create(new MemoryDistributedCacheOptions())))
+                .AddDistCache(static options => options.BridgeStep = BridgeStep.Switch)
+                .AddDistCacheBridge()
+        );
+        await host.StartAsync();
+
+        await host.Services.GetRequiredService<IDistributedCache>().SetAsync("key", [1]);
+
+        Assert.That(await old!.GetAsync("key"), Is.EqualTo(new byte[] { 1 }));
+        Assert.That(await host.Services.GetRequiredService<IDistCache>().GetAsync("key"), Is.Not.Null);
+        await host.StopAsync();
     }
 
     [Test]

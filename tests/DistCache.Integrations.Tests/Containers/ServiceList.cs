@@ -24,6 +24,8 @@ internal static class ServiceList
         ["AddDistCache(IHealthChecksBuilder)"] = static app => app.Services.AddHealthChecks().AddDistCache(),
         ["AddDistCache(ISignalRServerBuilder)"] = static app => new SignalRBuilder(app.Services).AddDistCache(),
         ["AddClusterSingleton"] = static app => app.Services.AddClusterSingleton<Job>("job"),
+        ["AddDistCacheBridge"] = static app =>
+            app.Services.AddDistCacheBridge().Configure<DistCacheOptions>(static options => options.BridgeStep = BridgeStep.Done),
         ["AddDistCacheDataProtection"] = static app => app.Services.AddDistCacheDataProtection().Configure<DistCacheOptions>(SetSecret),
         ["AddDistCacheDistributedLock"] = static app => app.Services.AddDistCacheDistributedLock(),
         ["AddDistCacheHybridCache"] = static app => app.Services.AddDistCacheHybridCache(),

@@ -48,6 +48,24 @@ internal sealed class SessionServiceTests
         Assert.That(count, Is.EqualTo("1"));
     }
 
+    [Test]
+    public async Task Change_WhileAResponseWithoutABodyStarts_IsSaved()
+    {
+        await using var app = await Site.StartAsync(Add, static app => Map(app).MapGet("/late", SetLate));
+        using var browser = new Browser();
+        await browser.GetAsync(app, "/set");
+
+        await browser.GetAsync(app, "/late");
+
+        Assert.That(await browser.GetAsync(app, "/count"), Is.EqualTo("2"));
+
+        static void SetLate(HttpContext context)
+        {
+            var session = context.Session;
+            context.Response.OnStarting(async () => session.SetInt32("late", 1));
+        }
+    }
+
     [TestCase("/set", "500")]
     [TestCase("/redirect", "500")]
     [TestCase("/handle", "409")]
