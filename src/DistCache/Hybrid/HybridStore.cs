@@ -81,6 +81,9 @@ internal sealed class HybridStore(
     /// <summary>True only at the first call for each type.</summary>
     public bool IsFirstReloadOf(Type type) => _reloadedTypes.TryAdd(type, true);
 
+    /// <summary>Whether this node has met an object of another shape of the type.</summary>
+    public bool HasReloaded(Type type) => _reloadedTypes.ContainsKey(type);
+
     public void ReportIgnoredWrite(Exception? exception)
     {
         if (_ignoredWrites.TryPass())

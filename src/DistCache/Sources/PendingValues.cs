@@ -19,6 +19,9 @@ internal sealed class PendingValues<TValue>(SourceContext source, IHybridCacheSe
     private readonly LogThrottle _partialSaves = new(TimeSpan.FromMinutes(1), source.Time);
     private readonly LogThrottle _partialReads = new(TimeSpan.FromMinutes(1), source.Time);
 
+    /// <summary>A caller has read a value of which this build knows only a part.</summary>
+    public bool HasReadInPart { get; private set; }
+
     /// <summary>Adds to a serialized value what other builds need to convert it.</summary>
     public ReadOnlyMemory<byte> Stamp(ReadOnlyMemory<byte> serialized) =>
         TypeShape.Of(serializer) is { } shape
@@ -61,6 +64,7 @@ internal sealed class PendingValues<TValue>(SourceContext source, IHybridCacheSe
             throw StaysPending("this build cannot read it");
         }
 
+        HasReadInPart = true;
         if (_partialReads.TryPass())
         {
             Log.PendingValueReadInPart(source.Logger, source.Name, typeof(TValue));

@@ -120,6 +120,23 @@ internal sealed class ChangedClassTests
     }
 
     [Test]
+    public async Task PendingValue_OfALiveNewNode_IsSavedBeforeTheOldBuildReplacesIt()
+    {
+        var (old, next) = (Old(await StartAsync(isNew: false, SourceWrite.Behind)), New(await StartAsync(isNew: true, SourceWrite.Behind)));
+        _newBuildMaySave = Task.FromException(new IOException());
+        await next.SetAsync(1, new("lamp", 990, 9), Token);
+        var changed = (await old.GetAsync(1, Token))! with { Cents = 5 };
+
+        await Assert.ThatAsync(async () => await old.SetAsync(1, changed, Token), Throws.TypeOf<TimeoutException>());
+
+        _newBuildMaySave = Task.CompletedTask;
+        await next.FlushAsync(Token);
+        await old.SetAsync(1, changed, Token);
+        await old.FlushAsync(Token);
+        Assert.That(_table[1], Is.EqualTo(new After.Article("lamp", 5, 9)));
+    }
+
+    [Test]
     public async Task PendingValue_WithARenamedMember_StaysUntilTheKeyIsWrittenAgain()
     {
         var node = await StartAsync(isNew: false);

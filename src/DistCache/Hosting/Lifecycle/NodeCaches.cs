@@ -158,7 +158,8 @@ internal sealed class NodeCaches
                     save,
                     forget,
                     () => AbandonedWrites.Self,
-                    record => _sourceStore.IsMember(record.Writer) && pending.IsForeign(record.Value)
+                    record => _sourceStore.IsMember(record.Writer) && pending.IsForeign(record.Value),
+                    () => pending.HasReadInPart || _sourceStore.HasReloaded(typeof(TValue))
                 )
         );
         _sources.Enqueue(cache);

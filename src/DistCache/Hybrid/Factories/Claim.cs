@@ -40,6 +40,7 @@ internal sealed class Claim
 
     /// <summary>The claim was taken, and a later read has not found it.</summary>
     private bool _isLost;
+    private bool _hasFactorySucceeded;
 
     private Claim(HybridStore store, byte[] key, HybridEntry? held, bool keepsObject)
     {
@@ -166,8 +167,10 @@ internal sealed class Claim
     /// Releases the claim without storing a new object. An old object counts as fresh for up to one more lease, which delays the next
     /// attempt, but its entry does not live longer.
     /// </summary>
-    public async Task ReleaseAsync()
+    /// <param name="hasFactorySucceeded">The new object just does not fit beside the old one, which so gains no time.</param>
+    public async Task ReleaseAsync(bool hasFactorySucceeded = false)
     {
+        _hasFactorySucceeded = hasFactorySucceeded;
         if (!await TryReleaseAsync().ConfigureAwait(false) && !_isLost)
         {
             ReleaseInBackground();
@@ -189,7 +192,7 @@ internal sealed class Claim
             return TryReplaceAsync(null, 0);
         }
 
-        var lease = (long)_lease.TotalMilliseconds;
+        var lease = _hasFactorySucceeded ? 0 : (long)_lease.TotalMilliseconds;
         var remaining = old.Remaining == Expiration.Never ? Expiration.Never : old.Remaining - Passed;
         var fresh = Math.Min(Math.Max(old.FreshFor - Passed, lease), remaining);
         var kept = old with { Claim = 0, Claimant = 0, Lifetime = fresh, Staleness = Math.Max(0, remaining - fresh) };

@@ -194,7 +194,7 @@ internal sealed class ObjectMaker<T>(
         if (!isStored)
         {
             // Release the claim, if it is still held, so that other nodes need not wait for its lease to end.
-            await ReleaseAsync(claim).ConfigureAwait(false);
+            await ReleaseAsync(claim, packed is { IsLeftOut: true }).ConfigureAwait(false);
         }
 
         if (packed is not null && _hasClusterFailed && _scope.Settings.IgnoresFailedWrites)
@@ -277,7 +277,8 @@ internal sealed class ObjectMaker<T>(
         return new Made<T>(old, stale);
     }
 
-    private static Task ReleaseAsync(Claim? claim) => claim is { IsBorrowed: false } ? claim.ReleaseAsync() : Task.CompletedTask;
+    private static Task ReleaseAsync(Claim? claim, bool isLeftOut = false) =>
+        claim is { IsBorrowed: false } ? claim.ReleaseAsync(isLeftOut) : Task.CompletedTask;
 
     /// <summary>Whether the entry has an object to fall back on: the object may be expired, but none of its tags was removed.</summary>
     private bool HasUnremovedObject(HybridEntry? held) =>

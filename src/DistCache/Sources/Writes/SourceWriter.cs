@@ -34,6 +34,7 @@ internal delegate ValueTask ForgetValue(string key, CancellationToken cancellati
 /// <param name="forget">Removes a value from the cache.</param>
 /// <param name="self">The number that identifies this node in records.</param>
 /// <param name="isForItsWriter">Whether a record has a value of another shape, and its writer is still a member.</param>
+/// <param name="hasMetOtherShape">Whether this node knows of another build. Only then does a write-behind look before it writes.</param>
 internal sealed class SourceWriter(
     SourceContext source,
     IDistCache records,
@@ -41,7 +42,8 @@ internal sealed class SourceWriter(
     SaveRecord save,
     ForgetValue forget,
     Func<uint> self,
-    Func<SourceRecord, bool> isForItsWriter
+    Func<SourceRecord, bool> isForItsWriter,
+    Func<bool> hasMetOtherShape
 )
 {
     /// <summary>How often a write-through tries to replace a record that nodes which write behind keep changing.</summary>
@@ -119,6 +121,11 @@ internal sealed class SourceWriter(
     /// <summary>Returns when the cluster has the value; the database gets it afterwards. A null value deletes the row.</summary>
     public async ValueTask WriteBehindAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken cancellationToken)
     {
+        if (hasMetOtherShape())
+        {
+            await LetOtherBuildSaveAsync(key, cancellationToken).ConfigureAwait(false);
+        }
+
         var backPressure = await StoreBehindAsync(key, value, cancellationToken).ConfigureAwait(false);
         await backPressure.WaitAsync(cancellationToken).ConfigureAwait(false);
     }
@@ -252,6 +259,22 @@ internal sealed class SourceWriter(
         finally
         {
             await forget(key, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>The other build's pending value may change a column that this build's value lacks.</summary>
+    private async Task LetOtherBuildSaveAsync(string key, CancellationToken cancellationToken)
+    {
+        if (
+            await FindAsync(key, cancellationToken).ConfigureAwait(false) is { Task: SourceTask.Save } record
+            && isForItsWriter(record)
+            && !await WaitForSaveAsync(key, record.Value, cancellationToken).ConfigureAwait(false)
+        )
+        {
+            throw new TimeoutException(
+                $"Another build's value of the key has not reached the database of \"{source.Name}\" yet, and this write could lose a part "
+                    + "of it. Nothing was written. Repeat the write."
+            );
         }
     }
 
