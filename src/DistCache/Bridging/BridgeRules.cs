@@ -70,7 +70,7 @@ internal sealed class BridgeRules(
 
     private static bool AreEqual(byte[]? one, byte[]? other) => one is null || other is null ? one == other : one.SequenceEqual(other);
 
-    /// <summary>Once the old cache has the value, the caller can no longer cancel: the two caches would differ.</summary>
+    /// <summary>Once the old cache's write has begun, the caller can no longer cancel: the two caches would differ.</summary>
     private async Task WriteBothAsync(string key, byte[]? value, DistributedCacheEntryOptions options, CancellationToken token)
     {
         var (startedAt, lifetime) = (time.GetTimestamp(), newCache.LifetimeOf(options, value?.Length ?? 0));
@@ -185,8 +185,12 @@ internal sealed class BridgeRules(
         }
     }
 
-    private Task WriteOldAsync(string key, byte[]? value, DistributedCacheEntryOptions options, CancellationToken token) =>
-        value is null ? Old.RemoveAsync(key, token) : Old.SetAsync(key, value, options, token);
+    /// <summary>The old cache does not get the token, because it may report a cancellation after the write has taken effect.</summary>
+    private Task WriteOldAsync(string key, byte[]? value, DistributedCacheEntryOptions options, CancellationToken token)
+    {
+        token.ThrowIfCancellationRequested();
+        return value is null ? Old.RemoveAsync(key, CancellationToken.None) : Old.SetAsync(key, value, options, CancellationToken.None);
+    }
 
     private Task WriteOldAsync(string key, byte[]? value, Lifetime lifetime) =>
         lifetime.RestAt(time.GetUtcNow()) is { } rest ? WriteOldAsync(key, value, rest, CancellationToken.None) : Old.RemoveAsync(key);

@@ -103,10 +103,13 @@ internal abstract class BridgeTest
             return value;
         }
 
-        Task IDistributedCache.SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token)
+        async Task IDistributedCache.SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token)
         {
             Set(key, value, LastOptions = options);
-            return EndCallAsync();
+            await EndCallAsync();
+
+            // As a database driver does, whose command has already committed.
+            token.ThrowIfCancellationRequested();
         }
 
         Task IDistributedCache.RefreshAsync(string key, CancellationToken token)
