@@ -71,6 +71,9 @@ public sealed class DistCacheOptions
     // The application has called AddDistCacheBridge.
     internal bool HasBridge { get; set; }
 
+    // A feature compares the versions of removals, so even a local cache must keep its tombstones.
+    internal bool NeedsTombstones => HasBridge;
+
     // The two switches that follow Strict unless they are set. PeerSecurity has the secrets and stages that apply.
     internal bool HasMajorityLocks => Replication.MajorityLocks ?? Strict;
 

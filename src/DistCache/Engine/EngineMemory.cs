@@ -11,10 +11,8 @@ internal sealed class EngineMemory : IDisposable
         var time = seams.LifetimeTime;
         Budget = seams.Self.Self.IsClient ? MemoryBudget.OfClient(options) : MemoryBudget.Of(options, seams.MayHavePeers);
 
-        // Without peers and files nothing can bring a removed entry back, so no tombstones are needed.
-
-        // A copy from another cache must not overtake a removal either.
-        var keepsTombstones = seams.EntriesOutliveProcess || options.HasBridge;
+        // Without peers and files nothing can bring a removed entry back, so tombstones are kept only for callers that compare them.
+        var keepsTombstones = seams.EntriesOutliveProcess || options.NeedsTombstones;
         var tombstoneLifetime = keepsTombstones ? options.Replication.TombstoneLifetime : TimeSpan.Zero;
         var protection = ProtectedPrefixes.RulesOf(options.Memory);
         var tier = seams.TierDisk is { } tierDisk ? new TierSettings(tierDisk, options.DiskTier.SizeLimit ?? 0) : null;
