@@ -44,8 +44,8 @@ internal sealed class BannedSymbolsTests
         var path = Path.Combine(Repository.Root, ".editorconfig");
         var settings = AnalyzerConfigSet.Create<AnalyzerConfig[]>([AnalyzerConfig.Parse(File.ReadAllText(path), path)]);
 
-        var exempt = Directory
-            .EnumerateDirectories(Path.Combine(Repository.Sources, "DistCache"))
+        var exempt = LayerMap
+            .Folders.Values.Select(static folder => Path.Combine(Repository.Sources, folder))
             .Where(folder =>
                 settings.GetOptionsForSourcePath(Path.Combine(folder, "New.cs")).TreeOptions["RS0030"] != ReportDiagnostic.Error
             )

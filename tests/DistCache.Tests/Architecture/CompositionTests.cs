@@ -8,7 +8,7 @@ internal sealed class CompositionTests
 {
     private static readonly string[] CompositionRoot =
     [
-        "DistCache/Engine/CacheEngine.cs",
+        "DistCache/Node/Engine/CacheEngine.cs",
         "DistCache/Hosting/Lifecycle/Node.cs",
         "DistCache/Hosting/Lifecycle/NodeCaches.cs",
         "DistCache/Hosting/Registration/",

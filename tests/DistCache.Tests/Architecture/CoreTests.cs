@@ -13,7 +13,7 @@ internal sealed partial class CoreTests
         "Remedy: give the feature's keys a row in KeySpaces and ask KeySpaces.Has for a trait, or add a member to ChangeRequest and ask "
         + "the request. Put the feature's reasons at its row. See \"Key spaces\" in docs/architecture.md.";
 
-    private static readonly string[] Folders = ["Storage", "Replication", "Near", "Persistence"];
+    private static readonly string[] Folders = ["Parts/Storage", "Node/Replication", "Node/Near", "Parts/Persistence"];
 
     /// <summary>The texts of the rows, without the control character, which source code can spell in several ways.</summary>
     private static readonly string[] RowTexts =
@@ -27,19 +27,19 @@ internal sealed partial class CoreTests
     private static readonly (string Path, string Word)[] Exceptions =
     [
         // The documentation of public options tells applications what is protected.
-        ("Storage/MemoryOptions.cs", "session"),
-        ("Storage/MemoryOptions.cs", "sign in"),
+        ("Parts/Storage/MemoryOptions.cs", "session"),
+        ("Parts/Storage/MemoryOptions.cs", "sign in"),
         // This is a bit mask.
-        ("Storage/Index/KeyHash.cs", "0xFF"),
+        ("Parts/Storage/Index/KeyHash.cs", "0xFF"),
         // This mark tells the removal of a tag from a clear by prefix.
-        ("Storage/RemovedTags.cs", "0xFE"),
+        ("Parts/Storage/RemovedTags.cs", "0xFE"),
         // A folder has a lock file.
-        ("Persistence/Disks/FolderDisk.cs", "is lock"),
+        ("Parts/Persistence/Disks/FolderDisk.cs", "is lock"),
         // The protocol of leases calls the unbroken series of one holder's leases a session.
-        ("Near/NearCopyDirectory.cs", "session"),
-        ("Near/Leases/HeldLeases.cs", "session"),
-        ("Near/Leases/PeerLease.cs", "session"),
-        ("Replication/Leases/ReplicaLeases.cs", "session"),
+        ("Node/Near/NearCopyDirectory.cs", "session"),
+        ("Node/Near/Leases/HeldLeases.cs", "session"),
+        ("Node/Near/Leases/PeerLease.cs", "session"),
+        ("Node/Replication/Leases/ReplicaLeases.cs", "session"),
     ];
 
     [TestCaseSource(nameof(Folders))]
@@ -69,15 +69,16 @@ internal sealed partial class CoreTests
     [TestCase("// A Redis client can set this.")]
     public void FindViolations_NamedFeature_IsReportedWithTheRemedy(string line) =>
         Assert.That(
-            FindViolations("Storage/A.cs", [line]).ToArray(),
-            Is.Not.Empty.And.All.StartsWith("Storage/A.cs(1): ").And.All.EndsWith(Remedy)
+            FindViolations("Parts/Storage/A.cs", [line]).ToArray(),
+            Is.Not.Empty.And.All.StartsWith("Parts/Storage/A.cs(1): ").And.All.EndsWith(Remedy)
         );
 
     [TestCase("lock (_lock) // The shard's lock guards it.")]
     [TestCase("KeySpaces.Has(key, KeyTraits.Unsaved)")]
     [TestCase("hash & 0xFFFF")]
     [TestCase("Redistribute(HybridClock clock, source.Record.Identity)")]
-    public void FindViolations_WordsOfTheCore_AreNotReported(string line) => Violations.AssertNone(FindViolations("Storage/A.cs", [line]));
+    public void FindViolations_WordsOfTheCore_AreNotReported(string line) =>
+        Violations.AssertNone(FindViolations("Parts/Storage/A.cs", [line]));
 
     private static IEnumerable<string> FindViolations(string path, string[] lines) =>
         from line in lines.Index()

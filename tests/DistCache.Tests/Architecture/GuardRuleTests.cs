@@ -4,7 +4,7 @@ using Microsoft.CodeAnalysis.Operations;
 
 namespace DistCache.Tests.Architecture;
 
-/// <summary>Work that no caller awaits starts only in <c>DistCache/Guarding</c>.</summary>
+/// <summary>Work that no caller awaits starts only in <c>DistCache/Basics/Guarding</c>.</summary>
 [Category("Slow")]
 [Category("Untimed")]
 internal sealed class GuardRuleTests
@@ -31,7 +31,7 @@ internal sealed class GuardRuleTests
 
     private static IEnumerable<string> FindViolations(SourceCode code) =>
         from file in code.Files
-        where !file.FilePath.StartsWith("DistCache/Guarding/", StringComparison.Ordinal)
+        where !file.FilePath.StartsWith("DistCache/Basics/Guarding/", StringComparison.Ordinal)
         let model = code.Compilation.GetSemanticModel(file)
         from node in file.GetRoot().DescendantNodes(static node => !SourceCode.IsExecutable(node))
         from found in SourceCode.IsExecutable(node)

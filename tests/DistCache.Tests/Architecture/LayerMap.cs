@@ -2,7 +2,7 @@ using Microsoft.CodeAnalysis;
 
 namespace DistCache.Tests.Architecture;
 
-/// <summary>Which layer may use which. A layer is a top-level folder of src/DistCache, or the project DistCache.Redis.</summary>
+/// <summary>Which layer may use which. A layer is one of the <see cref="Folders"/> of src/DistCache, or another project.</summary>
 internal static class LayerMap
 {
     /// <summary>The files directly in src/DistCache.</summary>
@@ -15,6 +15,26 @@ internal static class LayerMap
     private const string Guarding = "Guarding";
 
     private const string Redis = "DistCache.Redis";
+
+    /// <summary>The top-level folders below Hosting, from the bottom, each with its layers. A group adds nothing to a namespace.</summary>
+    private static readonly (string Name, string[] Layers)[] Groups =
+    [
+        ("Basics", ["Guarding", "Entries", "Protocol", "Diagnostics"]),
+        ("Parts", ["Partitioning", "Membership", "Storage", "Persistence", "Transport", "Serialization"]),
+        ("Node", ["Routing", "Near", "Replication", "Restart", "Messaging", "Locks", "Engine", "Caches"]),
+        ("Features", ["Hybrid", "OutputCache", "Sources", "RateLimiting", "Web", "Bridging", "Inspection", "Dashboard"]),
+    ];
+
+    /// <summary>The folder of each layer of the library, relative to src, in the order of the groups.</summary>
+    public static readonly OrderedDictionary<string, string> Folders = new(
+        Groups.SelectMany(
+            static group => group.Layers,
+            static (group, layer) => KeyValuePair.Create(layer, $"DistCache/{group.Name}/{layer}")
+        )
+    )
+    {
+        ["Hosting"] = "DistCache/Hosting",
+    };
 
     private static readonly string[] Basics = ["Entries", "Protocol", "Diagnostics"];
 
@@ -248,13 +268,19 @@ internal static class LayerMap
         path.Split('/') switch
         {
             ["DistCache", _] => Root,
-            ["DistCache", var folder, ..] => folder,
+            ["DistCache", ..] => Folders.Keys.FirstOrDefault(layer => path.StartsWith($"{Folders[layer]}/", StringComparison.Ordinal))
+                ?? path[..path.LastIndexOf('/')],
             var parts => parts[0],
         };
 
-    /// <summary>The project and its top-level folder; deeper folders have no namespaces. The Redis project is all one layer.</summary>
+    /// <summary>The project and the layer; deeper folders have no namespaces. The Redis project is all one layer.</summary>
     private static string[] InternalNamespacesOf(string path)
     {
+        if (Folders.ContainsKey(LayerOf(path)))
+        {
+            return [$"DistCache.{LayerOf(path)}"];
+        }
+
         var ofFolder = string.Join('.', path.Split('/').SkipLast(1).Take(2));
         return LayerOf(path) == Redis ? [ofFolder, Redis] : [ofFolder];
     }

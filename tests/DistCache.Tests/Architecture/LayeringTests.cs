@@ -7,19 +7,22 @@ internal sealed class LayeringTests
     /// <summary>A small library, to which each case adds one file.</summary>
     private static readonly (string, string)[] Sample =
     [
-        ("DistCache/Protocol/Name.cs", "namespace DistCache.Protocol; record struct Name;"),
-        ("DistCache/Storage/Tier.cs", "namespace DistCache.Storage; class Tier { public const int Size = 1; public class Page; }"),
-        ("DistCache/Storage/Sizes.cs", "namespace DistCache.Storage; static class Sizes { public static int Twice(this int n) => 2 * n; }"),
-        ("DistCache/Storage/Policy.cs", "namespace DistCache; public record Policy(int Number);"),
-        ("DistCache/Transport/Server.cs", "namespace DistCache.Transport; class Server;"),
-        ("DistCache/Routing/Snapshot.cs", "namespace DistCache.Routing; record Snapshot(int Epoch);"),
-        ("DistCache/Options.cs", "namespace DistCache; public record Options;"),
-        ("DistCache/Engine/CacheEngine.cs", "namespace DistCache.Engine; class CacheEngine;"),
+        ("DistCache/Basics/Protocol/Name.cs", "namespace DistCache.Protocol; record struct Name;"),
+        ("DistCache/Parts/Storage/Tier.cs", "namespace DistCache.Storage; class Tier { public const int Size = 1; public class Page; }"),
         (
-            "DistCache/Engine/TopologyView.cs",
+            "DistCache/Parts/Storage/Sizes.cs",
+            "namespace DistCache.Storage; static class Sizes { public static int Twice(this int n) => 2 * n; }"
+        ),
+        ("DistCache/Parts/Storage/Policy.cs", "namespace DistCache; public record Policy(int Number);"),
+        ("DistCache/Parts/Transport/Server.cs", "namespace DistCache.Transport; class Server;"),
+        ("DistCache/Node/Routing/Snapshot.cs", "namespace DistCache.Routing; record Snapshot(int Epoch);"),
+        ("DistCache/Options.cs", "namespace DistCache; public record Options;"),
+        ("DistCache/Node/Engine/CacheEngine.cs", "namespace DistCache.Engine; class CacheEngine;"),
+        (
+            "DistCache/Node/Engine/TopologyView.cs",
             "namespace DistCache.Engine; record TopologyView(Routing.Snapshot Routing, List<Routing.Snapshot> Older, int Count);"
         ),
-        ("DistCache/Dashboard/Page.cs", "namespace DistCache; public class Page;"),
+        ("DistCache/Features/Dashboard/Page.cs", "namespace DistCache; public class Page;"),
     ];
 
     [Test]
@@ -67,23 +70,31 @@ internal sealed class LayeringTests
             select $"{layer.Key} lists {allowed}, which is not a lower layer."
         );
 
-    [TestCase("DistCache/Partitioning", "using DistCache.Storage; class A { Tier _tier; }", "Storage.Tier")]
-    [TestCase("DistCache/Partitioning", "using static DistCache.Storage.Tier; class A { int _size = Size; }", "Storage.Tier")]
-    [TestCase("DistCache/Partitioning", "using T = DistCache.Storage.Tier; class A : T;", "Storage.Tier")]
-    [TestCase("DistCache/Partitioning", "class A { List<DistCache.Storage.Tier.Page[]> _pages; }", "Storage.Tier")]
-    [TestCase("DistCache/Partitioning", "using DistCache.Storage; class A { int _size = 1.Twice(); }", "Storage.Sizes")]
-    [TestCase("DistCache/Partitioning", "class A { object _policy = new DistCache.Policy(1); }", "Storage.Policy")]
-    [TestCase("DistCache/Partitioning", "class A { string B() => nameof(DistCache.Policy); }", "Storage.Policy")]
-    [TestCase("DistCache/Partitioning", "class A { object B() => typeof(DistCache.Policy); }", "Storage.Policy")]
-    [TestCase("DistCache/Partitioning", "class A { Func<object, bool> B { get; } = c => c is DistCache.Policy; }", "Storage.Policy")]
-    [TestCase("DistCache/Partitioning", "record A() : DistCache.Policy(1);", "Storage.Policy")]
-    [TestCase("DistCache/Entries", "class A(DistCache.Protocol.Name name);", "Protocol.Name")]
-    [TestCase("DistCache/Replication/Reads", "class A(DistCache.Transport.Server server);", "Transport.Server")]
-    [TestCase("DistCache/Storage", "class A(DistCache.Options options);", "(root).Options")]
-    [TestCase("DistCache/Hybrid", "class A(DistCache.Page page);", "Dashboard.Page")]
-    [TestCase("DistCache/Hybrid", "class A(DistCache.Engine.CacheEngine engine);", "Engine.CacheEngine")]
-    [TestCase("DistCache/Sources", "class A { object B(DistCache.Engine.TopologyView view) => view.Routing; }", "Routing.Snapshot")]
-    [TestCase("DistCache/Dashboard", "class A { int B(DistCache.Engine.TopologyView view) => view.Older.Count; }", "Routing.Snapshot")]
+    [TestCase("DistCache/Parts/Partitioning", "using DistCache.Storage; class A { Tier _tier; }", "Storage.Tier")]
+    [TestCase("DistCache/Parts/Partitioning", "using static DistCache.Storage.Tier; class A { int _size = Size; }", "Storage.Tier")]
+    [TestCase("DistCache/Parts/Partitioning", "using T = DistCache.Storage.Tier; class A : T;", "Storage.Tier")]
+    [TestCase("DistCache/Parts/Partitioning", "class A { List<DistCache.Storage.Tier.Page[]> _pages; }", "Storage.Tier")]
+    [TestCase("DistCache/Parts/Partitioning", "using DistCache.Storage; class A { int _size = 1.Twice(); }", "Storage.Sizes")]
+    [TestCase("DistCache/Parts/Partitioning", "class A { object _policy = new DistCache.Policy(1); }", "Storage.Policy")]
+    [TestCase("DistCache/Parts/Partitioning", "class A { string B() => nameof(DistCache.Policy); }", "Storage.Policy")]
+    [TestCase("DistCache/Parts/Partitioning", "class A { object B() => typeof(DistCache.Policy); }", "Storage.Policy")]
+    [TestCase("DistCache/Parts/Partitioning", "class A { Func<object, bool> B { get; } = c => c is DistCache.Policy; }", "Storage.Policy")]
+    [TestCase("DistCache/Parts/Partitioning", "record A() : DistCache.Policy(1);", "Storage.Policy")]
+    [TestCase("DistCache/Basics/Entries", "class A(DistCache.Protocol.Name name);", "Protocol.Name")]
+    [TestCase("DistCache/Node/Replication/Reads", "class A(DistCache.Transport.Server server);", "Transport.Server")]
+    [TestCase("DistCache/Parts/Storage", "class A(DistCache.Options options);", "(root).Options")]
+    [TestCase("DistCache/Features/Hybrid", "class A(DistCache.Page page);", "Dashboard.Page")]
+    [TestCase("DistCache/Features/Hybrid", "class A(DistCache.Engine.CacheEngine engine);", "Engine.CacheEngine")]
+    [TestCase(
+        "DistCache/Features/Sources",
+        "class A { object B(DistCache.Engine.TopologyView view) => view.Routing; }",
+        "Routing.Snapshot"
+    )]
+    [TestCase(
+        "DistCache/Features/Dashboard",
+        "class A { int B(DistCache.Engine.TopologyView view) => view.Older.Count; }",
+        "Routing.Snapshot"
+    )]
     [TestCase(
         "DistCache.Redis/Commands",
         "class A { bool B(DistCache.Engine.TopologyView view) => view is { Routing.Epoch: 1 }; }",
@@ -95,8 +106,8 @@ internal sealed class LayeringTests
             Is.Not.Empty.And.All.StartsWith($"{folder}/A.cs(1): ").And.All.Contain(type).And.All.Contain("Remedy:")
         );
 
-    [TestCase("DistCache/Partitioning", "class A(DistCache.Protocol.Name name);")]
-    [TestCase("DistCache/Partitioning", "/** <see cref=\"DistCache.Policy\"/> */ class A { string Policy => \"Tier\"; }")]
+    [TestCase("DistCache/Parts/Partitioning", "class A(DistCache.Protocol.Name name);")]
+    [TestCase("DistCache/Parts/Partitioning", "/** <see cref=\"DistCache.Policy\"/> */ class A { string Policy => \"Tier\"; }")]
     [TestCase("DistCache/Hosting", "class A(DistCache.Transport.Server server, DistCache.Options options);")]
     [TestCase(
         "DistCache.Redis",
@@ -105,10 +116,12 @@ internal sealed class LayeringTests
     public void FindForbiddenUses_AllowedUse_IsNotReported(string folder, string source) =>
         Violations.AssertNone(LayerMap.FindForbiddenUses(new SourceCode([.. Sample, ($"{folder}/A.cs", source)])));
 
+    [TestCase("DistCache/Storage/A.cs", "namespace DistCache.Storage; internal class A;")]
+    [TestCase("DistCache/Node/Storage/A.cs", "namespace DistCache.Storage; internal class A;")]
     [TestCase("DistCache/Utils/A.cs", "namespace DistCache.Utils; internal class A;")]
-    [TestCase("DistCache/Partitioning/A.cs", "namespace DistCache.Entries; internal class A;")]
-    [TestCase("DistCache/Partitioning/A.cs", "namespace DistCache; internal class A;")]
-    [TestCase("DistCache/Partitioning/A.cs", "namespace DistCache.Partitioning; public class A;")]
+    [TestCase("DistCache/Parts/Partitioning/A.cs", "namespace DistCache.Entries; internal class A;")]
+    [TestCase("DistCache/Parts/Partitioning/A.cs", "namespace DistCache; internal class A;")]
+    [TestCase("DistCache/Parts/Partitioning/A.cs", "namespace DistCache.Partitioning; public class A;")]
     public void FindMisplaced_TypeInTheWrongPlace_IsReported(string path, string source) =>
         Assert.That(LayerMap.FindMisplaced(new SourceCode([(path, source)])).ToArray(), Has.Length.EqualTo(1).And.All.StartsWith(path));
 }

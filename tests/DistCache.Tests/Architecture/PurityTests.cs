@@ -11,14 +11,14 @@ namespace DistCache.Tests.Architecture;
 [Category("Untimed")]
 internal sealed class PurityTests
 {
-    private const string Clock = "DistCache/Entries/HybridClock.cs";
+    private const string Clock = "DistCache/Basics/Entries/HybridClock.cs";
 
     private static readonly SyntaxKind[] WaitingKeywords = [SyntaxKind.AsyncKeyword, SyntaxKind.AwaitKeyword, SyntaxKind.LockKeyword];
 
     private static readonly Rule[] Rules =
     [
         new(
-            Within: ["DistCache/Partitioning/", "DistCache/Entries/", "DistCache/Membership/Swim"],
+            Within: ["DistCache/Parts/Partitioning/", "DistCache/Basics/Entries/", "DistCache/Parts/Membership/Swim"],
             Except: [Clock],
             WaitingKeywords,
             static use => IsThreading(use.Type) || use.Type.Name == nameof(TimeProvider),
@@ -35,10 +35,10 @@ internal sealed class PurityTests
             Within: ["DistCache/", "DistCache.Redis/"],
             Except:
             [
-                "DistCache/Storage/Pages/PageMemory.cs",
-                "DistCache/Storage/Pages/VirtualMemory.cs",
+                "DistCache/Parts/Storage/Pages/PageMemory.cs",
+                "DistCache/Parts/Storage/Pages/VirtualMemory.cs",
                 "DistCache/Hosting/Tier/PageCache.cs",
-                "DistCache/Entries/NativeArray.cs",
+                "DistCache/Basics/Entries/NativeArray.cs",
             ],
             [SyntaxKind.UnsafeKeyword],
             static use =>
@@ -50,8 +50,8 @@ internal sealed class PurityTests
             Within: ["DistCache/", "DistCache.Redis/"],
             Except:
             [
-                "DistCache/Transport/Codec/BodyReader.cs",
-                "DistCache/Transport/Codec/BodyWriter.cs",
+                "DistCache/Parts/Transport/Codec/BodyReader.cs",
+                "DistCache/Parts/Transport/Codec/BodyWriter.cs",
                 "DistCache.Redis/Values/CollectionValue.cs",
                 "DistCache.Redis/Scripts/Libraries/MessagePackFunctions.cs",
             ],
@@ -74,24 +74,24 @@ internal sealed class PurityTests
                 .Where(static path => !SourceCode.Library.Files.Any(file => file.FilePath.StartsWith(path, StringComparison.Ordinal)))
         );
 
-    [TestCase("DistCache/Partitioning/A.cs", "object B() => Task.CompletedTask;", "without waiting")]
-    [TestCase("DistCache/Entries/A.cs", "void B() { lock (this) { } }", "without waiting")]
-    [TestCase("DistCache/Membership/Swim.cs", "async void B() { }", "without waiting")]
-    [TestCase("DistCache/Membership/Swim.cs", "TimeProvider _time;", "without waiting")]
+    [TestCase("DistCache/Parts/Partitioning/A.cs", "object B() => Task.CompletedTask;", "without waiting")]
+    [TestCase("DistCache/Basics/Entries/A.cs", "void B() { lock (this) { } }", "without waiting")]
+    [TestCase("DistCache/Parts/Membership/Swim.cs", "async void B() { }", "without waiting")]
+    [TestCase("DistCache/Parts/Membership/Swim.cs", "TimeProvider _time;", "without waiting")]
     [TestCase(Clock, "Lock _lock;", "only Interlocked")]
-    [TestCase("DistCache/Storage/A.cs", "unsafe void B() { }", "know addresses")]
+    [TestCase("DistCache/Parts/Storage/A.cs", "unsafe void B() { }", "know addresses")]
     [TestCase("DistCache.Redis/A.cs", "int B(int c) => System.Runtime.CompilerServices.Unsafe.Add(ref c, 1);", "know addresses")]
-    [TestCase("DistCache/Transport/A.cs", "object B() => MessagePack.MessagePackSerializer.Serialize(1);", "use BodyReader")]
+    [TestCase("DistCache/Parts/Transport/A.cs", "object B() => MessagePack.MessagePackSerializer.Serialize(1);", "use BodyReader")]
     public void FindViolations_BrokenRule_IsReportedWithItsRemedy(string path, string member, string remedy) =>
         Assert.That(
             FindViolations(new SourceCode([(path, $"class A {{ {member} }}")])).ToArray(),
             Is.Not.Empty.And.All.StartsWith($"{path}(1): ").And.All.Contain(remedy)
         );
 
-    [TestCase("DistCache/Partitioning/A.cs", "string Task => \"lock\"; /* await */")]
-    [TestCase("DistCache/Routing/A.cs", "async Task B() => await Task.CompletedTask;")]
+    [TestCase("DistCache/Parts/Partitioning/A.cs", "string Task => \"lock\"; /* await */")]
+    [TestCase("DistCache/Node/Routing/A.cs", "async Task B() => await Task.CompletedTask;")]
     [TestCase(Clock, "long _now; long B(TimeProvider time) => Interlocked.Exchange(ref _now, time.GetTimestamp());")]
-    [TestCase("DistCache/Storage/Pages/PageMemory.cs", "unsafe void B() { }")]
+    [TestCase("DistCache/Parts/Storage/Pages/PageMemory.cs", "unsafe void B() { }")]
     public void FindViolations_AllowedCode_IsNotReported(string path, string member) =>
         Violations.AssertNone(FindViolations(new SourceCode([(path, $"class A {{ {member} }}")])));
 

@@ -18,7 +18,7 @@ internal sealed record TypeUse(SyntaxNode Node, ISymbol Symbol, INamedTypeSymbol
     public string Name => Symbol is ITypeSymbol ? Type.Name : $"{Symbol.ContainingType.Name}.{Symbol.Name}";
 }
 
-/// <summary>C# files as the compiler understands them. Paths are relative to src: <c>DistCache/Partitioning/SlotMap.cs</c>.</summary>
+/// <summary>C# files as the compiler understands them. Paths are relative to src: <c>DistCache/Parts/Partitioning/SlotMap.cs</c>.</summary>
 internal sealed class SourceCode
 {
     private const string ImplicitUsings =
