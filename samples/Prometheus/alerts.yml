@@ -1,4 +1,4 @@
-# Alerts for DistCache, which docs/metrics.md explains. Add this file to rule_files in prometheus.yml.
+# Alerts for DistCache, which docs/reference/metrics.md explains. Add this file to rule_files in prometheus.yml.
 # The rules assume one cluster. For several, add the label that tells them apart to each max, min and sum, as in "max by (cluster)".
 # After a change, run: promtool test rules alerts.test.yml
 groups:

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.FusionCache;
 
-/// <summary>The events of the category <c>DistCache.FusionCache</c>. docs/log-events.md lists them.</summary>
+/// <summary>The events of the category <c>DistCache.FusionCache</c>. docs/reference/log-events.md lists them.</summary>
 internal static partial class Log
 {
     [LoggerMessage(

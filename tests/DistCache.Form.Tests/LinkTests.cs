@@ -41,7 +41,8 @@ internal sealed class LinkTests
     public void Index_LinksToEveryPage() =>
         Assert.That(
             Directory
-                .GetFiles(RepositoryRoot.Combine("docs"), "*.md")
+                .GetFiles(RepositoryRoot.Combine("docs"), "*.md", SearchOption.AllDirectories)
+                .Where(static page => Path.GetFileName(Path.GetDirectoryName(page)) != "decisions")
                 .Select(Path.GetFileName)
                 .Except(LinksOf("docs/README.md").Select(static link => Path.GetFileName(link.File))),
             Is.SubsetOf(["README.md"])

@@ -30,7 +30,9 @@ internal sealed class ConfigurationSchemaTests
     {
         var schema = await JsonSchema.FromFileAsync(SchemaFile);
         var examples = (
-            from page in Directory.GetFiles(RepositoryRoot.Combine("docs"), "*.md").Append(RepositoryRoot.Combine("README.md"))
+            from page in Directory
+                .GetFiles(RepositoryRoot.Combine("docs"), "*.md", SearchOption.AllDirectories)
+                .Append(RepositoryRoot.Combine("README.md"))
             from block in File.ReadAllText(page).Split("```")
             where block.StartsWith("json", StringComparison.Ordinal) && block.Contains("\"DistCache\":", StringComparison.Ordinal)
             let json = block[block.IndexOf('\n')..].Trim()

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace DistCache.TestHarness;
 
-/// <summary>Recorded accesses of real caches. They are not in the repository; docs/benchmarks.md names their sources.</summary>
+/// <summary>Recorded accesses of real caches. They are not in the repository; docs/reference/benchmarks.md names their sources.</summary>
 public static class PublicTraces
 {
     private const string Variable = "DISTCACHE_TRACES_FOLDER";
@@ -19,7 +19,7 @@ public static class PublicTraces
         if (folder.Length == 0 || !File.Exists(path))
         {
             throw new FileNotFoundException(
-                $"The trace {path} was not found. Set {Variable} to the full path of a folder with the traces that docs/benchmarks.md names."
+                $"The trace {path} was not found. Set {Variable} to the full path of a folder with the traces that docs/reference/benchmarks.md names."
             );
         }
 

@@ -1,4 +1,4 @@
-// A lane of docs/wire-protocol.md, written from that page alone: gRPC by @grpc/grpc-js, MessagePack by @msgpack/msgpack, nothing of DistCache.
+// A lane of docs/internals/wire-protocol.md, written from that page alone: gRPC by @grpc/grpc-js, MessagePack by @msgpack/msgpack, nothing of DistCache.
 import { createHmac, randomBytes } from 'node:crypto';
 import grpc from '@grpc/grpc-js';
 import { encode, decode } from '@msgpack/msgpack';

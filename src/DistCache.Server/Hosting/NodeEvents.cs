@@ -5,7 +5,7 @@ namespace DistCache.Server.Hosting;
 
 /// <summary>
 /// Collects the problems that the library only logs, because an application should run without its cache. A server has no other purpose,
-/// so these problems decide its exit code. The event ids are part of the library's public contract: see docs/log-events.md.
+/// so these problems decide its exit code. The event ids are part of the library's public contract: see docs/reference/log-events.md.
 /// </summary>
 internal sealed class NodeEvents : ILoggerProvider, ILogger
 {

@@ -50,23 +50,24 @@ internal sealed class SafetyRules(ClusterReport report)
         About(
             _members.Where(static node => node.Details is { IsExposed: true, RequiresAuthentication: false }),
             "The peer port admits everyone who can reach it, so they can read and change all entries.",
-            "Set Strict and a secret from \"distcache secret\". For a running cluster, follow docs/changing-security.md."
+            "Set Strict and a secret from \"distcache secret\". For a running cluster, follow docs/operating/changing-security.md."
         );
 
     private Finding[] FindClearText() =>
         About(
             _members.Where(static node => node.Details is { IsExposed: true, RequiresEncryption: false }),
             "The peer port accepts clear text, so entries can cross the network unencrypted.",
-            "Bring Cluster.Encryption to Required: see docs/changing-security.md. Behind a mesh that encrypts, use --allow clear-text."
+            "Bring Cluster.Encryption to Required: see docs/operating/changing-security.md. "
+                + "Behind a mesh that encrypts, use --allow clear-text."
         );
 
     private IEnumerable<Finding> FindGuessableSecrets() =>
-        ByProblem(static node => node.Details?.SecretProblem, "Replace the secret: see docs/runbook-new-secret.md.");
+        ByProblem(static node => node.Details?.SecretProblem, "Replace the secret: see docs/operating/runbook-new-secret.md.");
 
     private IEnumerable<Finding> FindUnfinishedChanges() =>
         ByProblem(
             static node => node.Details?.UnfinishedChange,
-            "Follow the remaining steps in docs/runbook-new-secret.md or docs/changing-security.md."
+            "Follow the remaining steps in docs/operating/runbook-new-secret.md or docs/operating/changing-security.md."
         );
 
     private IEnumerable<Finding> CompareSecurity()
@@ -159,12 +160,15 @@ internal sealed class SafetyRules(ClusterReport report)
     }
 
     private IEnumerable<Finding> FindStoppedLocks() =>
-        ByProblem(static node => node.Details?.LockProblem, "If this lasts for more than 30 s, follow docs/runbook-lost-node.md.");
+        ByProblem(
+            static node => node.Details?.LockProblem,
+            "If this lasts for more than 30 s, follow docs/operating/runbook-lost-node.md."
+        );
 
     private IEnumerable<Finding> FindLocksWithoutRecovery() =>
         ByProblem(
             static node => node.Details?.LockRecoveryProblem,
-            "See docs/discovery.md, or be ready to follow docs/runbook-lost-node.md.",
+            "See docs/operating/discovery.md, or be ready to follow docs/operating/runbook-lost-node.md.",
             Finding.Note
         );
 
@@ -184,7 +188,7 @@ internal sealed class SafetyRules(ClusterReport report)
                     Id: "",
                     names,
                     "The server was declared dead, but it may only be cut off and still serve its own visitors.",
-                    "If it runs, follow docs/runbook-split.md. If it has ended, remove it from the source of seeds and wait, "
+                    "If it runs, follow docs/operating/runbook-split.md. If it has ended, remove it from the source of seeds and wait, "
                         + "or run \"distcache forget\" with its name."
                 ),
             ]
@@ -226,7 +230,7 @@ internal sealed class SafetyRules(ClusterReport report)
                 node.Details is { Health: not HealthStatus.Healthy } details && !HasOwnRule(details)
                     ? $"{details.Health}. {details.HealthDescription}"
                     : null,
-            "Read the node's log. docs/operations.md explains each description."
+            "Read the node's log. docs/operating/operations.md explains each description."
         );
 
         // The health check appends these two problems to the description of a node that is otherwise healthy.

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Server.Output;
 
-/// <summary>The log events that the server adds to those of the library. docs/log-events.md lists them.</summary>
+/// <summary>The log events that the server adds to those of the library. docs/reference/log-events.md lists them.</summary>
 internal static partial class Log
 {
     public static ILogger CreateLogger(IServiceProvider services) =>

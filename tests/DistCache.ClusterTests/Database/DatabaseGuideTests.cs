@@ -9,7 +9,7 @@ using Sample = DistCache.Tests.Samples.DatabaseSample;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>The table, the source and the registration that a user copies from <c>docs/database.md</c>, on PostgreSQL.</summary>
+/// <summary>The table, the source and the registration that a user copies from <c>docs/guides/database.md</c>, on PostgreSQL.</summary>
 [Platform(Unix)]
 [Category("Processes")]
 [Parallelizable]
@@ -23,7 +23,7 @@ internal sealed class DatabaseGuideTests : ClusterTest
     public async Task CreateShopAsync()
     {
         _server = await PostgresServer.StartAsync();
-        var page = await File.ReadAllTextAsync(RepositoryRoot.Combine("docs", "database.md"));
+        var page = await File.ReadAllTextAsync(RepositoryRoot.Combine("docs", "guides", "database.md"));
         await ExecuteAsync(page.Split("```sql")[1].Split("```")[0]);
 
         var builder = WebApplication.CreateBuilder();

@@ -3,7 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>The recipe for a table of seeds in <c>docs/discovery.md</c>.</summary>
+/// <summary>The recipe for a table of seeds in <c>docs/operating/discovery.md</c>.</summary>
 internal sealed class TableSeeds<TContext>(IServiceScopeFactory scopes, string clusterName)
     where TContext : DbContext
 {

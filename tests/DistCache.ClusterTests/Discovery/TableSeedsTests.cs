@@ -4,7 +4,7 @@ using Npgsql;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>The recipe for a table of seeds in <c>docs/discovery.md</c>, with a real PostgreSQL and the page's own table.</summary>
+/// <summary>The recipe for a table of seeds in <c>docs/operating/discovery.md</c>, with a real PostgreSQL and the page's own table.</summary>
 [Platform(ClusterTest.Unix)]
 [Category("Processes")]
 [Parallelizable]
@@ -37,7 +37,7 @@ internal sealed class TableSeedsTests
     {
         _database = $"shop_{Guid.NewGuid():N}";
         await QueryAsync($"CREATE DATABASE {_database}", _server!.Connection);
-        var page = await File.ReadAllTextAsync(RepositoryRoot.Combine("docs/discovery.md"));
+        var page = await File.ReadAllTextAsync(RepositoryRoot.Combine("docs/operating/discovery.md"));
         await QueryAsync(page.Split("```sql")[1].Split("```")[0]);
     }
 

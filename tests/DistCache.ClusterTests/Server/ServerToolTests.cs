@@ -54,7 +54,9 @@ internal sealed class ServerToolTests : ServerTest
         [Values("serve", "status", "check", "may-stop", "backup", "secret")] string command
     )
     {
-        var page = await File.ReadAllTextAsync(RepositoryRoot.Combine("docs", command == "serve" ? "server.md" : "tool.md"));
+        var page = await File.ReadAllTextAsync(
+            RepositoryRoot.Combine("docs", command == "serve" ? "operating/server.md" : "reference/tool.md")
+        );
         var flags = Regex
             .Matches(await RunAsync($"{command} --help"), "(?m)(?<=^  )--[a-z-]+")
             .Select(static match => match.Value)

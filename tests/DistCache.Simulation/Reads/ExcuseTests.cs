@@ -10,7 +10,7 @@ public sealed class ExcuseTests
     public void Excuse_NamesOneRowOfTheGuarantees(string name)
     {
         var excuse = (Excuse)typeof(Excuse).GetField(name)!.GetValue(null)!;
-        var rows = File.ReadLines(RepositoryRoot.Combine("docs", "guarantees.md"))
+        var rows = File.ReadLines(RepositoryRoot.Combine("docs", "reference", "guarantees.md"))
             .SkipWhile(line => !line.StartsWith('#') || line.TrimStart('#', ' ') != excuse.Section)
             .Skip(1)
             .TakeWhile(static line => !line.StartsWith('#'))

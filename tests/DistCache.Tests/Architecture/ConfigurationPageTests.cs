@@ -2,10 +2,10 @@ using System.Text.RegularExpressions;
 
 namespace DistCache.Tests.Architecture;
 
-/// <summary>docs/configuration.md has a row for each option, with its default.</summary>
+/// <summary>docs/reference/configuration.md has a row for each option, with its default.</summary>
 internal sealed partial class ConfigurationPageTests
 {
-    private static readonly string Page = Path.Combine(Repository.Root, "docs", "configuration.md");
+    private static readonly string Page = Path.Combine(Repository.Root, "docs", "reference", "configuration.md");
 
     [Test]
     public void ConfigurationPage_OptionsAndDefaults_AreThoseOfTheLibrary()
@@ -20,12 +20,12 @@ internal sealed partial class ConfigurationPageTests
             Assert.That(
                 expected.Except(written),
                 Is.Empty,
-                "docs/configuration.md lacks rows that begin so: add them, with what is allowed and what moving the option costs."
+                "docs/reference/configuration.md lacks rows that begin so: add them, with what is allowed and what moving the option costs."
             );
             Assert.That(
                 written.Except(expected),
                 Is.Empty,
-                "docs/configuration.md has rows for options that do not exist, or have another default."
+                "docs/reference/configuration.md has rows for options that do not exist, or have another default."
             );
             Assert.That(written, Is.Unique, "An option has one row.");
         });

@@ -218,7 +218,7 @@ internal static class LayerMap
                 var expected = type.DeclaredAccessibility == Accessibility.Public ? PublicNamespaces : InternalNamespacesOf(path);
                 if (!MayUse.ContainsKey(layer))
                 {
-                    yield return $"{path}: {layer} is not a layer. Remedy: move the file, or add the layer to LayerMap and docs/architecture.md.";
+                    yield return $"{path}: {layer} is not a layer. Remedy: move the file, or add the layer to LayerMap and docs/internals/architecture.md.";
                 }
                 else if (!expected.Contains(actual))
                 {

@@ -36,7 +36,7 @@ internal sealed partial class AlertRuleTests : TierTest
         var rules = NamesIn(Path.Combine(Samples, "alerts.yml"));
 
         Assert.That(rules, Is.Not.Empty);
-        Assert.That(NamesIn(RepositoryRoot.Combine("docs", "metrics.md")), Is.EquivalentTo(rules));
+        Assert.That(NamesIn(RepositoryRoot.Combine("docs", "reference", "metrics.md")), Is.EquivalentTo(rules));
         Assert.That(NamesIn(Path.Combine(Samples, "alerts.test.yml")), Is.EquivalentTo(rules));
     }
 

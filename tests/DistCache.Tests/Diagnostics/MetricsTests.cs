@@ -30,7 +30,7 @@ public sealed class MetricsTests
     [Test]
     public void Instruments_AreThoseOfThePage()
     {
-        var page = File.ReadAllLines(Path.Combine(Repository.Root, "docs", "metrics.md"))
+        var page = File.ReadAllLines(Path.Combine(Repository.Root, "docs", "reference", "metrics.md"))
             .TakeWhile(static line => line != "## Traces")
             .Where(static line => line.StartsWith("| `distcache.", StringComparison.Ordinal));
         var rows = page.Select(static line => line.Split('|')[1].Split('`').Where(static (_, i) => i % 2 == 1).ToArray()).ToArray();
@@ -52,7 +52,7 @@ public sealed class MetricsTests
             Assert.That(
                 published.Distinct().Where(name => !documented.Any(names => names.Contains(name))),
                 Is.Empty,
-                "docs/metrics.md lacks a row."
+                "docs/reference/metrics.md lacks a row."
             );
             Assert.That(
                 documented.Where(names => !names.Any(published.Contains)).Select(static names => names[0]),

@@ -11,7 +11,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Tests.Membership;
 
-/// <summary>The recipes for etcd and Consul in <c>docs/discovery.md</c>, with real servers.</summary>
+/// <summary>The recipes for etcd and Consul in <c>docs/operating/discovery.md</c>, with real servers.</summary>
 [CancelAfter(Patience.Milliseconds)]
 internal sealed class SeedRecipeTests
 {
@@ -122,7 +122,7 @@ internal sealed class SeedRecipeTests
                 var byDns = await ResolveAsync(dnsPort, "shop-cache.service.consul", token);
 
                 Assert.That(byRecipe, Is.EqualTo(new[] { RegisteredAddress }));
-                Assert.That(byDns, Is.Empty, "docs/discovery.md warns that Consul's DNS hides such an instance.");
+                Assert.That(byDns, Is.Empty, "docs/operating/discovery.md warns that Consul's DNS hides such an instance.");
             },
             token
         );
@@ -134,11 +134,11 @@ internal sealed class SeedRecipeTests
     {
         var source = File.ReadAllText(Path.Combine(Repository.Root, "tests", file));
         var code = source[source.IndexOf("internal sealed class", StringComparison.Ordinal)..];
-        Assert.That(File.ReadAllText(Path.Combine(Repository.Root, "docs", "discovery.md")), Does.Contain(code));
+        Assert.That(File.ReadAllText(Path.Combine(Repository.Root, "docs", "operating", "discovery.md")), Does.Contain(code));
     }
 
-    [TestCase("docs/discovery.md", "TableSeeds<ShopContext>")]
-    [TestCase("docs/app-service-and-ecs.md", "WEBSITE_PRIVATE_IP")]
+    [TestCase("docs/operating/discovery.md", "TableSeeds<ShopContext>")]
+    [TestCase("docs/operating/app-service-and-ecs.md", "WEBSITE_PRIVATE_IP")]
     public void Documentation_OfARegistration_HasTheCodeThatIsTested(string page, string word)
     {
         var source = File.ReadLines(RepositoryRoot.Combine("tests/DistCache.ClusterTests/Discovery/TableSeedsNode.cs"));

@@ -2,7 +2,7 @@ using DistCache.Protocol;
 
 namespace DistCache.Tests.Released;
 
-/// <summary>The messages that concern the lane itself; docs/wire-protocol.md has their table.</summary>
+/// <summary>The messages that concern the lane itself; docs/internals/wire-protocol.md has their table.</summary>
 internal static class ControlCodec
 {
     /// <summary>Reasons are for logs: ours are short, a longer one is cut.</summary>

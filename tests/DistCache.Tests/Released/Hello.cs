@@ -3,7 +3,7 @@ using DistCache.Protocol;
 namespace DistCache.Tests.Released;
 
 /// <summary>The first message each way: who speaks, and on which lane.</summary>
-/// <param name="Protocol">The version of docs/wire-protocol.md that the sender speaks.</param>
+/// <param name="Protocol">The version of docs/internals/wire-protocol.md that the sender speaks.</param>
 /// <param name="Cluster">The name of its cluster.</param>
 /// <param name="Identity">Its name and incarnation.</param>
 /// <param name="Nonce">16 random bytes, new for each connection: a node knows itself by them, and no proof is good twice.</param>

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Tests.Samples;
 
-/// <summary>The samples of docs/atomic-operations.md, line by line: <see cref="SampleTests"/> compares them, and the compiler reads them.</summary>
+/// <summary>The samples of docs/guides/atomic-operations.md, line by line: <see cref="SampleTests"/> compares them, and the compiler reads them.</summary>
 internal static class AtomicOperations
 {
     public static async Task<bool> CountFailureAsync(IDistCache cache, string user)

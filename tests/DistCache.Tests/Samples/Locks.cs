@@ -1,6 +1,6 @@
 namespace DistCache.Tests.Samples;
 
-/// <summary>The samples of docs/locks.md, line by line: <see cref="SampleTests"/> compares them, and the compiler reads them.</summary>
+/// <summary>The samples of docs/guides/locks.md, line by line: <see cref="SampleTests"/> compares them, and the compiler reads them.</summary>
 internal static class Locks
 {
     public static async Task BillAsync(IDistCache cache, IDatabase database, Func<CancellationToken, Task<int>> MakeInvoicesAsync)

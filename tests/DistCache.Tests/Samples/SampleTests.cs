@@ -6,11 +6,11 @@ namespace DistCache.Tests.Samples;
 /// <summary>What users copy from the docs compiles and does what the page says.</summary>
 internal sealed class SampleTests
 {
-    [TestCase("AtomicOperations.cs", "atomic-operations.md", 4)]
-    [TestCase("Locks.cs", "locks.md", 2)]
-    [TestCase("DatabaseSample.cs", "database.md", 4)]
-    [TestCase("DatabaseSample.cs", "database-reference.md", 2)]
-    [TestCase("SerializationSample.cs", "serialization.md", 1)]
+    [TestCase("AtomicOperations.cs", "guides/atomic-operations.md", 4)]
+    [TestCase("Locks.cs", "guides/locks.md", 2)]
+    [TestCase("DatabaseSample.cs", "guides/database.md", 4)]
+    [TestCase("DatabaseSample.cs", "reference/database-reference.md", 2)]
+    [TestCase("SerializationSample.cs", "guides/serialization.md", 1)]
     public void Samples_OnThePage_AreThoseThatCompile(string file, string page, int count)
     {
         var code = LinesOf(File.ReadAllText(Path.Combine(Repository.Root, "tests", "DistCache.Tests", "Samples", file)));

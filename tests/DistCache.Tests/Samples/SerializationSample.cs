@@ -6,7 +6,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Samples;
 
-/// <summary>The sample of docs/serialization.md, line by line: <see cref="SampleTests"/> compares it, and the compiler reads it.</summary>
+/// <summary>The sample of docs/guides/serialization.md, line by line: <see cref="SampleTests"/> compares it, and the compiler reads it.</summary>
 internal static class SerializationSample
 {
     public static void AddOptions(WebApplicationBuilder builder)

@@ -4,9 +4,10 @@ namespace Events;
 internal static class Manifests
 {
     /// <summary>The headless Service and the Deployment.</summary>
-    public static string Shop => BlockOf("docs/kubernetes.md", "kind: Deployment");
+    public static string Shop => BlockOf("docs/operating/kubernetes.md", "kind: Deployment");
 
-    public static string ShopWithVolumes => $"{ObjectsOf(Shop)[0]}\n---\n{BlockOf("docs/persistence-reference.md", "kind: StatefulSet")}";
+    public static string ShopWithVolumes =>
+        $"{ObjectsOf(Shop)[0]}\n---\n{BlockOf("docs/reference/persistence-reference.md", "kind: StatefulSet")}";
 
     public static string Servers => File.ReadAllText("samples/Server/statefulset.yaml");
 

@@ -4,8 +4,8 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>
-/// The membership protocol (SWIM with Lifeguard, docs/architecture.md) as a state machine without clock, tasks or locks. Its input is a
-/// message, a reply or a tick, with the current time. Its output, requests to send and state changes, is taken with
+/// The membership protocol (SWIM with Lifeguard, docs/internals/architecture.md) as a state machine without clock, tasks or locks. Its
+/// input is a message, a reply or a tick, with the current time. Its output, requests to send and state changes, is taken with
 /// <see cref="TakeActions"/>. Not thread-safe.
 /// </summary>
 internal sealed class Swim

@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Transport;
 
 /// <summary>
-/// Carries messages between nodes over gRPC; see docs/wire-protocol.md. The transport accepts connections after <see cref="StartAsync"/>.
-/// Outgoing requests work without that call.
+/// Carries messages between nodes over gRPC; see docs/internals/wire-protocol.md. The transport accepts connections after
+/// <see cref="StartAsync"/>. Outgoing requests work without that call.
 /// </summary>
 internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
 {

@@ -2,7 +2,7 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-/// <summary>All limits of the transport. docs/wire-protocol.md repeats the limits that a peer must respect.</summary>
+/// <summary>All limits of the transport. docs/internals/wire-protocol.md repeats the limits that a peer must respect.</summary>
 internal static class TransportLimits
 {
     /// <summary>The version that a node sends in its Hello. A peer with another version is rejected.</summary>

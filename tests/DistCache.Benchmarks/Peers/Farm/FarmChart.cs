@@ -7,7 +7,7 @@ using OxyPlot.Series;
 
 namespace DistCache.Benchmarks.Peers.Farm;
 
-/// <summary>Draws docs/farm.svg from the table of <c>peer farm</c> in docs/benchmarks.md, so that the figures have one home.</summary>
+/// <summary>Draws docs/reference/farm.svg from the table of <c>peer farm</c> in docs/reference/benchmarks.md, so that the figures have one home.</summary>
 internal static class FarmChart
 {
     private const string Callers = "16";
@@ -25,8 +25,8 @@ internal static class FarmChart
     public static void Draw(Arguments arguments)
     {
         arguments.AllowOnly("path");
-        var path = arguments.Text("path", RepositoryRoot.Combine("docs", "farm.svg"));
-        var page = File.ReadAllLines(RepositoryRoot.Combine("docs", "benchmarks.md"));
+        var path = arguments.Text("path", RepositoryRoot.Combine("docs", "reference", "farm.svg"));
+        var page = File.ReadAllLines(RepositoryRoot.Combine("docs", "reference", "benchmarks.md"));
         var chart = CreateFrame();
         foreach (var (name, title, colour) in Loads)
         {
@@ -93,7 +93,7 @@ internal static class FarmChart
         var start = $"| {nodes} | {load} | {Callers} |";
         var row = Array.Find(page, line => line.StartsWith(start, StringComparison.Ordinal))
             ?? throw new UsageException(
-                $"docs/benchmarks.md has no row that begins with \"{start}\". Add it from the output of peer farm."
+                $"docs/reference/benchmarks.md has no row that begins with \"{start}\". Add it from the output of peer farm."
             );
         return double.Parse(row.Split('|')[5].Split('(')[0], CultureInfo.InvariantCulture);
     }

@@ -95,7 +95,7 @@ internal static class FarmNumbers
     }
 
     /// <summary>
-    /// The cells of a row in docs/benchmarks.md, after the nodes and the load. Callers have the columns that <see cref="FarmChart"/> reads.
+    /// The cells of a row in docs/reference/benchmarks.md, after the nodes and the load. Callers have the columns that <see cref="FarmChart"/> reads.
     /// Calls by the clock have the rate, then the mean latency, the p99 latency and the CPU time, each in µs and as a multiple of Redis.
     /// </summary>
     private static string[] CellsOf(FarmCase calls, List<(Round Ours, Round Theirs)> pairs)

@@ -16,7 +16,7 @@ internal sealed record FarmSetup(int Nodes, TimeSpan Delay = default)
     /// <summary>Settings of the nodes, such as <c>Near:Enabled=false</c>, with commas between them.</summary>
     public string Settings { get; init; } = "";
 
-    /// <summary>The cell "load" of a row in docs/benchmarks.md. <see cref="FarmChart"/> finds its rows by that cell.</summary>
+    /// <summary>The cell "load" of a row in docs/reference/benchmarks.md. <see cref="FarmChart"/> finds its rows by that cell.</summary>
     public string Describe(Load load)
     {
         string?[] parts =

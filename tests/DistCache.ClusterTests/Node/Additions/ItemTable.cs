@@ -4,7 +4,7 @@ using Npgsql;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>A table behind the cache, with the SQL of <c>docs/database.md</c>.</summary>
+/// <summary>A table behind the cache, with the SQL of <c>docs/guides/database.md</c>.</summary>
 internal static class ItemTable
 {
     /// <summary>The configuration key of the connection string. Without it a node has no database.</summary>

@@ -68,6 +68,6 @@ internal static partial class Log
     )]
     public static partial void ListMerged(ILogger logger, string key, string sources);
 
-    [LoggerMessage(137, LogLevel.Error, "{Problem} To replace a secret in a running cluster, follow docs/runbook-new-secret.md.")]
+    [LoggerMessage(137, LogLevel.Error, "{Problem} To replace a secret in a running cluster, follow docs/operating/runbook-new-secret.md.")]
     public static partial void SecretGuessable(ILogger logger, string problem);
 }

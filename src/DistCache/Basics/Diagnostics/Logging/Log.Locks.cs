@@ -88,7 +88,7 @@ internal static partial class Log
 
     [LoggerMessage(
         EventId = 696,
-        Message = "{Problem} A lost majority otherwise needs \"distcache forget\": see docs/runbook-lost-node.md."
+        Message = "{Problem} A lost majority otherwise needs \"distcache forget\": see docs/operating/runbook-lost-node.md."
     )]
     public static partial void LocksWillNotRecover(ILogger logger, LogLevel level, string problem);
 

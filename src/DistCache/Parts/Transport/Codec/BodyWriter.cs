@@ -8,8 +8,8 @@ namespace DistCache.Transport;
 internal delegate void WriteElement<in T>(ref BodyWriter writer, T element);
 
 /// <summary>
-/// Writes one message as MessagePack, and counts its fields. Of that format, docs/wire-protocol.md uses nil, booleans, integers, str, bin
-/// and arrays.
+/// Writes one message as MessagePack, and counts its fields. Of that format, docs/internals/wire-protocol.md uses nil, booleans, integers,
+/// str, bin and arrays.
 /// </summary>
 internal ref struct BodyWriter
 {

@@ -2,7 +2,7 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-/// <summary>Writes and reads the messages that control the channel itself; docs/wire-protocol.md lists them.</summary>
+/// <summary>Writes and reads the messages that control the channel itself; docs/internals/wire-protocol.md lists them.</summary>
 internal static class ControlCodec
 {
     private const int MaximumSeedHashes = 1_024;

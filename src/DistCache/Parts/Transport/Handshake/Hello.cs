@@ -3,7 +3,7 @@ using DistCache.Protocol;
 namespace DistCache.Transport;
 
 /// <summary>The first message in each direction. It identifies the sender and the channel.</summary>
-/// <param name="Protocol">The version of docs/wire-protocol.md that the sender speaks.</param>
+/// <param name="Protocol">The version of docs/internals/wire-protocol.md that the sender speaks.</param>
 /// <param name="Cluster">The sender's cluster name.</param>
 /// <param name="Identity">The sender's name and incarnation.</param>
 /// <param name="Nonce">
