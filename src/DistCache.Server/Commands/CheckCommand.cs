@@ -1,4 +1,5 @@
 using System.CommandLine;
+using DistCache.Diagnostics;
 using DistCache.Server.Jobs;
 using DistCache.Server.Output;
 
@@ -8,6 +9,9 @@ namespace DistCache.Server.Commands;
 internal static class CheckCommand
 {
     private static readonly string Ids = string.Join(", ", SafetyRules.Ids);
+
+    /// <summary>A note needs no allowance, but a script may allow every finding that it has seen.</summary>
+    private static readonly string[] NoteIds = [.. typeof(ProblemIds).GetFields().Select(static id => (string)id.GetValue(null)!)];
 
     private static readonly Option<string[]> Allow = Usage.Flag<string[]>(
         "--allow",
@@ -21,7 +25,9 @@ internal static class CheckCommand
     private static async Task<int> RunAsync(ParseResult parsed, IJobs jobs, CancellationToken cancellationToken)
     {
         string[] allowed = [.. (parsed.GetValue(Allow) ?? []).SelectMany(static list => list.Split(',', StringSplitOptions.TrimEntries))];
-        CommandException.ThrowIfAny(allowed.Except(SafetyRules.Ids).Select(static id => $"--allow is \"{id}\"; it must be one of {Ids}."));
+        CommandException.ThrowIfAny(
+            allowed.Except(SafetyRules.Ids).Except(NoteIds).Select(static id => $"--allow is \"{id}\"; it must be one of {Ids}.")
+        );
 
         var result = await jobs.CheckAsync(cancellationToken);
         result = result with

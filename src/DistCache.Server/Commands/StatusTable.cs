@@ -19,6 +19,7 @@ internal static class StatusTable
         ),
         ("RELEASE", static member => member.Release ?? "-"),
         ("CARRIER", static member => member.Carrier ?? "-"),
+        ("FULL", static member => member.Fullness is { } part ? $"{part * 100:F0}%" : "-"),
     ];
 
     public static string[] Format(ClusterStatus status)

@@ -21,6 +21,9 @@ internal sealed record MemberStatus(string Name, string Address, string State, s
     /// <inheritdoc cref="MemberDetails.Carrier"/>
     public string? Carrier { get; init; }
 
+    /// <inheritdoc cref="MemberReport.Fullness"/>
+    public double? Fullness { get; init; }
+
     public static MemberStatus Of(MemberReport report)
     {
         var member = report.Member;
@@ -31,6 +34,7 @@ internal sealed record MemberStatus(string Name, string Address, string State, s
             UsedBytes = report.UsedBytes,
             LimitBytes = report.LimitBytes,
             Carrier = report.Details?.Carrier,
+            Fullness = report.Fullness,
         };
     }
 }

@@ -44,7 +44,28 @@ internal sealed class SafetyRules(ClusterReport report)
                 .Order(StringComparer.Ordinal),
         ];
 
-    public Finding[] Apply() => [.. from rule in Rules from finding in rule.Find(this) select finding with { Id = rule.Id }];
+    public Finding[] Apply()
+    {
+        Finding[] findings = [.. from rule in Rules from finding in rule.Find(this) select finding with { Id = rule.Id }];
+        return [.. findings, .. NoteOtherProblems(findings)];
+    }
+
+    /// <summary>Each problem of a member that no rule has reported becomes a note, also a kind that only a later release knows.</summary>
+    private IEnumerable<Finding> NoteOtherProblems(Finding[] findings) =>
+        from node in _members
+        from problem in node.Details?.Problems ?? []
+        where !Array.Exists(findings, finding => Covers(finding, node, problem))
+        group node by (problem.Id, problem.Text) into same
+        select new Finding(same.Key.Id, same.Names(), same.Key.Text, "docs/operating/operations.md explains each problem.", Finding.Note);
+
+    /// <summary>The finding <c>not-healthy</c> quotes a member's problems. A note gets a finding of its own in any case.</summary>
+    private static bool Covers(Finding finding, MemberReport node, NodeProblem problem) =>
+        finding.Id == problem.Id
+        || (
+            problem.Health != HealthStatus.Healthy
+            && finding.Nodes.Contains(node.Member.NodeName)
+            && finding.Problem.Contains(problem.Text, StringComparison.Ordinal)
+        );
 
     private Finding[] FindOpenPorts() =>
         About(
@@ -198,7 +219,7 @@ internal sealed class SafetyRules(ClusterReport report)
         [
             .. ByProblem(
                 static node => node.Problem is null ? null : $"The node was not checked, because it did not answer: {node.Problem}",
-                "Read its log, and check that its advertised address can be reached from here."
+                "Repeat the command if a machine is busy. Otherwise read the node's log, and check the network from here to that node."
             ),
             .. report.RefusingSeeds.Select(static refusal => new Finding(
                 "",

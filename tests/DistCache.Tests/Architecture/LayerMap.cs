@@ -16,7 +16,7 @@ internal static class LayerMap
 
     private const string Redis = "DistCache.Redis";
 
-    /// <summary>The top-level folders below Hosting, from the bottom, each with its layers. A group adds nothing to a namespace.</summary>
+    /// <summary>The top-level folders beside Hosting, from the bottom, each with its layers. A group adds nothing to a namespace.</summary>
     private static readonly (string Name, string[] Layers)[] Groups =
     [
         ("Basics", ["Guarding", "Entries", "Protocol", "Diagnostics"]),
@@ -192,8 +192,8 @@ internal static class LayerMap
         ["DistCache.FusionCache"] = [PublicTypes],
         ["DistCache.SignalR"] = [PublicTypes],
 
-        // The server compiles its own copy of this class.
-        ["DistCache.Server"] = [PublicTypes, $"{Redis}.ListeningSockets"],
+        // The server compiles its own copies of these classes.
+        ["DistCache.Server"] = [PublicTypes, $"{Redis}.ListeningSockets", "Diagnostics.ProblemIds"],
     };
 
     private static readonly string[] PublicNamespaces =

@@ -9,7 +9,7 @@ internal enum CallResult
     Miss,
     Failed,
 
-    /// <summary>A success that is neither a hit nor a miss, such as a write.</summary>
+    /// <summary>Neither a hit, a miss nor a failure, such as a write or a call that its caller has cancelled.</summary>
     Other,
 }
 
@@ -32,6 +32,9 @@ internal sealed class CallCounts
     /// <summary>The head of the list of all counters, which only grows.</summary>
     private static CallCounts? _first;
 
+    /// <summary>The <see cref="Environment.TickCount64"/> of the application's last failed call; 0 before the first.</summary>
+    private static long _failedAt;
+
     private CallCounts? _next;
     private Thread _thread = Thread.CurrentThread;
     private Counters _counters;
@@ -47,6 +50,18 @@ internal sealed class CallCounts
             Volatile.Write(ref counter, counter + 1);
         }
     }
+
+    public static void AddFailure(CacheUse use)
+    {
+        Add(use, CallResult.Failed);
+        if (use != CacheUse.Internal)
+        {
+            Volatile.Write(ref _failedAt, Environment.TickCount64);
+        }
+    }
+
+    public static bool HasFailedWithin(TimeSpan time) =>
+        Volatile.Read(ref _failedAt) is not 0 and var at && Environment.TickCount64 - at < time.TotalMilliseconds;
 
     /// <summary>The calls since the start of the process, without the library's own. Unused kinds of use are left out.</summary>
     public static (UseCounts[] Uses, long Failures) Read()

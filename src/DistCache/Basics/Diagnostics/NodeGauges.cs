@@ -31,6 +31,12 @@ internal sealed record NodeStatistics(
     TierStatistics? Tier
 )
 {
+    /// <summary>The part of <see cref="UsedBytes"/> that the entries take, with their index and tombstones.</summary>
+    public long EntryBytes { get; init; }
+
+    /// <summary>The room for entries: the budget without the parts for near copies and objects. A client has none.</summary>
+    public long EntryLimitBytes { get; init; }
+
     /// <summary>Whether this server sees no majority of the voters; null on a client, and without the majority rule.</summary>
     public bool? LacksMajority { get; init; }
 

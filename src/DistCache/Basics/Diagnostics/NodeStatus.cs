@@ -53,7 +53,16 @@ internal sealed record NodeStatus(
     /// <summary>Its disk tier; null if it has none.</summary>
     public TierStatus? Tier { get; init; }
 
-    /// <summary>What is wrong with it; null if no dashboard has asked, and from a node of release 0.4 or earlier.</summary>
+    /// <summary>The memory of its entries, without near copies; null from a node of release 0.5 or earlier.</summary>
+    public long? EntryBytes { get; init; }
+
+    /// <summary>The part of its budget that is for entries; null from a node of release 0.5 or earlier.</summary>
+    public long? EntryLimitBytes { get; init; }
+
+    /// <summary>What is wrong with it; null if no dashboard has asked, and from a node of release 0.5 or earlier.</summary>
+    public NodeProblem[]? Problems { get; init; }
+
+    /// <summary>Null if no dashboard has asked, and from a node of release 0.4 or earlier.</summary>
     public NodeTroubles? Troubles { get; init; }
 
     /// <summary>Its last 15 minutes, oldest first; null unless they were asked for, and from a node of release 0.4 or earlier.</summary>
@@ -81,7 +90,7 @@ internal sealed record NodeStatus(
     public StatusReply ToReply() => new(JsonSerializer.SerializeToUtf8Bytes(this, StatusJson.Default.NodeStatus));
 }
 
-/// <summary>What a node knows to be wrong, without asking any other node.</summary>
+/// <summary>The facts that a dashboard combines with those of other members. Release 0.5 sends and reads no other problems.</summary>
 /// <param name="LacksMajority">It sees no majority of the voters, and refuses renewing locks.</param>
 /// <param name="MustNotStop">Its crash could lose entries, as far as it knows.</param>
 /// <param name="FileProblem">Why its entries are not saved, or why saved entries are not loaded; null if they are.</param>

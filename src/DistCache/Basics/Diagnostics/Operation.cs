@@ -82,15 +82,28 @@ internal sealed class Operation : IDisposable
     /// <summary>A factory's object was not stored, because the key has been written since the factory started.</summary>
     public void Superseded() => End(CallResult.Other, "superseded");
 
-    /// <summary>Names the cause of a failure. The exception's message is left out, because it may contain a key.</summary>
-    public void Failed(Exception exception) => Failed(_isShared ? null : exception.GetType().FullName);
+    /// <summary>
+    /// Names the cause of a failure. The exception's message is left out, because it may contain a key. A cancellation is the caller's own,
+    /// and no failure: the library's time-outs throw other exceptions.
+    /// </summary>
+    public void Failed(Exception exception)
+    {
+        if (exception is OperationCanceledException)
+        {
+            End(CallResult.Other, "cancelled");
+        }
+        else
+        {
+            Failed(_isShared ? null : exception.GetType().FullName);
+        }
+    }
 
     /// <summary>Names the cause of a failure without an exception. The name must be one of a fixed set.</summary>
     public void Failed(string? errorType)
     {
         if (_isShared)
         {
-            CallCounts.Add(_use, CallResult.Failed);
+            CallCounts.AddFailure(_use);
         }
         else
         {
@@ -122,7 +135,15 @@ internal sealed class Operation : IDisposable
     {
         if (_isCounted)
         {
-            CallCounts.Add(_use, _outcome);
+            if (_outcome == CallResult.Failed)
+            {
+                CallCounts.AddFailure(_use);
+            }
+            else
+            {
+                CallCounts.Add(_use, _outcome);
+            }
+
             Metrics.OperationEnded(_name, _result, _use, Stopwatch.GetElapsedTime(_startedAt));
         }
 

@@ -17,6 +17,8 @@ internal sealed record ClusterPicture(string Cluster, string Node, int Copies, M
     /// <summary>How many more copies each entry should have.</summary>
     public int MissingCopies { get; init; }
 
+    public ClusterProblem[] Problems => ClusterProblem.Of(Members);
+
     public Verdict Verdict => Verdict.Of(this);
 
     /// <summary>The keys with the most operations on all members together, the hottest first.</summary>

@@ -22,6 +22,10 @@ internal sealed record Verdict(string Level, string Text, bool LacksCopies)
         return new Verdict(level, text, lacksCopies);
     }
 
+    public static string Names(MemberPicture[] members) =>
+        string.Join(", ", members.Take(NamesShown).Select(static member => member.Name))
+        + (members.Length > NamesShown ? $" and {members.Length - NamesShown} more" : "");
+
     private static (string, string)? FindFailure(
         ClusterPicture picture,
         MemberPicture[] servers,
@@ -53,17 +57,16 @@ internal sealed record Verdict(string Level, string Text, bool LacksCopies)
     {
         var needed = Array.FindAll(servers, static server => server.Status?.Troubles?.MustNotStop == true);
         var joining = Array.FindAll(servers, static server => server is { State: nameof(MemberState.Alive), IsOwner: false });
-        var disk = servers.Select(static server =>
-            (server.Name, Problem: server.Status?.Troubles?.FileProblem ?? server.Status?.Tier?.Problem)
-        );
-        return disk.FirstOrDefault(static server => server.Problem is not null) is { Problem: { } problem } found
-                ? (Warn, $"{found.Name}: {problem}")
+        var worst = picture.Problems.FirstOrDefault();
+        return worst is { IsSevere: true } ? (Bad, worst.Text)
             : importing.Length > 0
                 ? (Warn, $"{Names(importing)} still {Verb(importing, "fetches", "fetch")} entries: stop no node until that ends.")
             : joining.Length > 0 ? (Warn, $"{Names(joining)} {Verb(joining, "is", "are")} joining: stop no node until that ends.")
+            : worst is { IsNote: false } ? (Warn, worst.Text)
             : picture.Copies > 1 && needed.Length > 0
                 ? (Warn, $"{Names(needed)} must not stop now, because entries are still on their way to other nodes.")
             : dead.Length > 0 ? (Warn, $"{AreDead(dead)}, and the other nodes have taken over.")
+            : worst is not null ? (Warn, worst.Text)
             : picture.Copies > 1 ? (Good, $"Nothing is wrong: all servers answer, and each entry has {picture.Copies} copies.")
             : (Good, "Nothing is wrong, but each entry has only one copy, so a crash loses entries.");
     }
@@ -71,8 +74,4 @@ internal sealed record Verdict(string Level, string Text, bool LacksCopies)
     private static string AreDead(MemberPicture[] dead) => $"{Names(dead)} {Verb(dead, "is", "are")} dead";
 
     private static string Verb(MemberPicture[] members, string singular, string plural) => members.Length == 1 ? singular : plural;
-
-    private static string Names(MemberPicture[] members) =>
-        string.Join(", ", members.Take(NamesShown).Select(static member => member.Name))
-        + (members.Length > NamesShown ? $" and {members.Length - NamesShown} more" : "");
 }

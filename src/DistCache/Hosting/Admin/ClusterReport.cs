@@ -47,6 +47,12 @@ public sealed class MemberReport
     /// <summary>Its <see cref="MemoryOptions.SizeLimit"/>.</summary>
     public long? LimitBytes { get; internal init; }
 
+    /// <summary>
+    /// How much of its room for entries is in use, from 0 to 1. Near 1 it evicts entries. That room is less than <see cref="LimitBytes"/>,
+    /// which also covers the local caches. Null for a client, and for release 0.5 or earlier.
+    /// </summary>
+    public double? Fullness { get; internal init; }
+
     /// <summary>The number of slots that it owns and has not fetched yet.</summary>
     public int? ImportingSlots { get; internal init; }
 

@@ -17,6 +17,10 @@ public sealed class MemberDetails
     [JsonInclude]
     public string HealthDescription { get; internal set; } = "";
 
+    /// <summary>What it knows to be wrong, the worst first. Null if the member runs release 0.5 or earlier.</summary>
+    [JsonInclude]
+    public IReadOnlyList<NodeProblem>? Problems { get; internal set; }
+
     /// <summary>Its <see cref="ClusterView.TableHash"/>.</summary>
     [JsonInclude]
     public ulong TableHash { get; internal set; }

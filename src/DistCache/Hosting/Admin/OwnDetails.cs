@@ -13,6 +13,7 @@ internal sealed class OwnDetails(
     DistCacheOptions options,
     ITopology topology,
     Admission? admission,
+    ProblemList problems,
     Func<IHealthCheck> createCheck,
     LockPart locks,
     RestartPart restart,
@@ -33,6 +34,7 @@ internal sealed class OwnDetails(
         {
             Health = health.Status,
             HealthDescription = health.Description ?? "",
+            Problems = problems.Read(),
             TableHash = view.SlotMapHash,
             IsExposed =
                 options.Cluster.Listen is { } listen

@@ -66,6 +66,10 @@ internal sealed class Admission(
     /// <summary>The node is admitted, and has waited for its entries.</summary>
     public bool IsReady => _obstacle is null && wait?.Obstacle is null;
 
+    /// <summary>Why the node is not ready; null if it is.</summary>
+    public NodeProblem? Problem =>
+        NodeProblem.Unhealthy(Answer == Refused ? ProblemIds.NotAdmitted : ProblemIds.NotReady, _obstacle ?? wait?.Obstacle);
+
     /// <summary>What the node tells other members; null once it is admitted.</summary>
     public string? Answer => _obstacle is null ? null : _ownSeeds;
 
@@ -87,7 +91,7 @@ internal sealed class Admission(
             await wait.FirstRound.WaitAsync(LongestProbeDelay, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        return _obstacle ?? wait?.Obstacle;
+        return Problem?.Text;
     }
 
     public void Stop() => _isStopped = true;

@@ -1,3 +1,4 @@
+using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Sources;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
@@ -12,8 +13,7 @@ namespace DistCache.Hosting;
 internal sealed class NodeHealthCheck(
     NodeLife life,
     ITopology topology,
-    ClusterHealth cluster,
-    OwnHealth own,
+    ProblemList problemList,
     SingletonHealth singletonHealth,
     IEnumerable<ISource> sources
 ) : IHealthCheck
@@ -23,15 +23,16 @@ internal sealed class NodeHealthCheck(
         var phase = life.Phase;
         var reading = topology.ReadStatistics();
         var alive = reading.Members.Count(member => member == MemberState.Alive);
-        var (status, summary) = Summarize(phase, context.Registration.FailureStatus, alive, reading.ImportingSlots);
-        var diskProblem = phase == NodePhase.Leaving ? null : own.DiskProblem;
-        var lockProblem = phase == NodePhase.Leaving ? null : own.LockProblem;
-        var problems = Join(diskProblem, lockProblem, phase == NodePhase.Unused ? null : own.SecurityProblem);
 
-        // A problem of the disk takes the place of a summary that says that all is well.
-        var lead = status == HealthStatus.Healthy && diskProblem is not null ? null : summary;
-        var description = Join(lead, problems, DescribePendingWrites(), own.UnevenLoad);
-        var hasProblem = problems is not null;
+        // Readiness has a check of its own, so that this check can serve as a liveness probe.
+        var problems = Array.FindAll(problemList.Read(), static problem =>
+            problem.Id is not (ProblemIds.NotReady or ProblemIds.NotAdmitted)
+        );
+
+        // The problem of a singleton follows the sentence that says where the singleton runs.
+        var texts = problems.Where(static problem => problem.Id != ProblemIds.Singleton).Select(static problem => problem.Text);
+        var summary = phase == NodePhase.Unused ? "No node runs here: the application uses another cache." : $"{alive} members are alive.";
+        var description = Join([Array.TrueForAll(problems, KeepsSummary) ? summary : null, .. texts, DescribePendingWrites()]);
         var data = new Dictionary<string, object>
         {
             ["node"] = reading.Node,
@@ -43,31 +44,22 @@ internal sealed class NodeHealthCheck(
             var (text, nodes) = await singletonHealth.DescribeAsync(singletons, cancellationToken).ConfigureAwait(false);
             description += text;
             data["singletons"] = nodes;
-            hasProblem |= singletons.Any(static runner => runner.Problem is not null);
         }
 
-        status = status == HealthStatus.Healthy && hasProblem ? HealthStatus.Degraded : status;
+        var status = problems
+            .Select(problem => problem.Health == HealthStatus.Unhealthy ? context.Registration.FailureStatus : problem.Health)
+            .Append(HealthStatus.Healthy)
+            .Min();
         return new HealthCheckResult(status, description, exception: null, data);
     }
 
     /// <summary>Joins the sentences that are not null; null if there are none.</summary>
     public static string? Join(params string?[] sentences) => string.Join(' ', sentences.OfType<string>()) is [_, ..] text ? text : null;
 
-    private (HealthStatus Status, string Summary) Summarize(NodePhase phase, HealthStatus failure, int alive, int importingSlots) =>
-        phase switch
-        {
-            NodePhase.Starting when own.StartProgress is { } progress => (failure, $"The node has not joined yet: it {progress}."),
-            NodePhase.Starting => (failure, "The node has not joined yet."),
-            NodePhase.PortTaken => (failure, $"The node has not joined yet: {life.PortProblem}"),
-            NodePhase.Leaving => (failure, "The node is leaving or has left."),
-            NodePhase.Unused => (HealthStatus.Healthy, "No node runs here: the application uses another cache."),
-            NodePhase.Replaced => (
-                HealthStatus.Degraded,
-                "This service provider has no node: a provider with other settings has replaced it."
-            ),
-            _ when cluster.FindProblem(alive, importingSlots) is { } problem => (HealthStatus.Degraded, problem),
-            _ => (HealthStatus.Healthy, $"{alive} members are alive."),
-        };
+    /// <summary>The tool concludes from the summary that the node and its disk work, so other problems take its place.</summary>
+    private static bool KeepsSummary(NodeProblem problem) =>
+        problem.IsNote
+        || problem.Id is ProblemIds.NoQuorum or ProblemIds.NoMajorityRule or ProblemIds.UnfinishedChange or ProblemIds.Singleton;
 
     private string? DescribePendingWrites()
     {

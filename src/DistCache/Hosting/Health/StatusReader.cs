@@ -27,6 +27,8 @@ internal sealed class StatusReader(
 
     public required TroubleReader Troubles { get; init; }
 
+    public required ProblemList Problems { get; init; }
+
     public required NodeHistory History { get; init; }
 
     public async ValueTask<PeerReply> AnswerAsync(StatusRequest request)
@@ -52,7 +54,7 @@ internal sealed class StatusReader(
         string[] singletons = [.. caches.Singletons.Select(static runner => runner.Term?.Name).OfType<string>()];
         return new NodeStatus(
             Release,
-            numbers.Entries - numbers.Tombstones,
+            numbers.Entries,
             numbers.UsedBytes,
             numbers.LimitBytes,
             numbers.ImportingSlots,
@@ -71,6 +73,9 @@ internal sealed class StatusReader(
             TakesJobs = true,
             Admission = admission?.Answer,
             Troubles = eventsAfter is null ? null : Troubles.Read(),
+            Problems = eventsAfter is null ? null : Problems.Read(),
+            EntryBytes = numbers.EntryBytes,
+            EntryLimitBytes = numbers.EntryLimitBytes,
             Evictions = memory.Store.Statistics.EvictedForSize,
             Singletons = singletons.Length > 0 ? singletons : null,
             Tier = numbers.Tier is { } tier

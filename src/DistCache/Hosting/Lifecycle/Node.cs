@@ -33,7 +33,6 @@ internal sealed class Node : IPeerHandler
     private readonly TlsCredentials? _certificates;
     private readonly ReleaseGate _releases;
     private readonly SeedHashes _seedHashes;
-    private readonly OperationRecorder _operations;
     private readonly string? _folderPattern;
     private volatile string? _folder;
     private volatile string? _tierFolder;
@@ -104,25 +103,10 @@ internal sealed class Node : IPeerHandler
                 ? new Admission(_transport, time, Logger, Options.Cluster.Listen, Engine.Repair.Readiness)
                 : null;
 
-        _operations = new OperationRecorder(Caches.Entrance.HotKeys, time);
+        Operations = new OperationRecorder(Caches.Entrance.HotKeys, time);
         var historyTimers = HasPort ? time : seams.LocalSweepTime ?? time;
         History = new NodeHistory(Engine.Memory.ReadFigures, time, historyTimers, EntryStore.SweepInterval);
-        var status = new StatusReader(
-            Engine.Entries,
-            Engine.Topology,
-            Engine.Memory,
-            time,
-            Caches,
-            Imbalance,
-            Admission,
-            Events,
-            _operations
-        )
-        {
-            Troubles = new(Engine.Locks, Engine.Repair, Engine.Restart),
-            History = History,
-        };
-        Engine.Router.AddAwaited<StatusRequest>((_, request) => status.AnswerAsync(request));
+        Loopback = new LoopbackWatch(Engine.Context, Options);
 
         // The name is the tag of each gauge, and a node that is named after its address has no name until its port is open.
         var isNamed = !HasPort || Options.Cluster.NodeName is not null;
@@ -137,6 +121,10 @@ internal sealed class Node : IPeerHandler
     public NodeCaches Caches { get; }
 
     public ImbalanceDetector Imbalance { get; }
+
+    public LoopbackWatch Loopback { get; }
+
+    public OperationRecorder Operations { get; }
 
     /// <summary>Starts with the node if it has a port. Only its own dashboard can ask a local cache, so that dashboard starts it.</summary>
     public NodeHistory History { get; }
@@ -195,7 +183,7 @@ internal sealed class Node : IPeerHandler
         await Engine.Lifecycle.StartAsync(CreateMembershipAsync, cancellationToken).ConfigureAwait(false);
         LogStart(bound);
         History.Start();
-        new LoopbackWatch(Engine.Context, Options).Start();
+        Loopback.Start();
         _certificates?.Watch(Engine.Context.Tasks.Stopping);
         if (cluster.Role == ClusterRole.Client)
         {
@@ -279,7 +267,7 @@ internal sealed class Node : IPeerHandler
     public async ValueTask DisposeAsync()
     {
         Metrics.Nodes.Remove(this);
-        _operations.Dispose();
+        Operations.Dispose();
         History.Dispose();
         Caches.Strict.Close();
         await StopAsync(TimeSpan.MaxValue).ConfigureAwait(false);

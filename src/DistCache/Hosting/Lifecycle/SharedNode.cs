@@ -27,12 +27,16 @@ internal sealed class SharedNode : IServiceScopeFactory
     {
         (Node, Settings, _followed) = (node, settings, creator);
         Life = new NodeLife(node, place, creator.Services.GetServices<ConfiguredSection>());
-        AdminRegistration.AddResponder(node, () => Services);
+        Problems = AdminRegistration.CreateProblemList(node, Life);
+        AdminRegistration.AddStatusReader(node, Problems);
+        AdminRegistration.AddResponder(node, Problems, () => Services);
     }
 
     public Node Node { get; }
 
     public NodeLife Life { get; }
+
+    public ProblemList Problems { get; }
 
     public NodeSettings Settings { get; }
 

@@ -9,13 +9,47 @@ namespace DistCache.Hosting;
 /// <summary>Assembles both sides of an operator's jobs: a <see cref="DistCacheAdmin"/>, and the responder in each node.</summary>
 internal static class AdminRegistration
 {
-    public static void AddResponder(Node node, Func<IServiceProvider> services)
+    public static ProblemList CreateProblemList(Node node, NodeLife life)
+    {
+        var (engine, seams) = (node.Engine, node.Engine.Seams);
+        return new ProblemList(
+            life,
+            node.Admission,
+            new ClusterProblems(engine.Context, engine.Membership, engine.Restart, seams.Transport, node.Loopback, node.Options),
+            new OwnProblems(engine.Context, engine.Restart, engine.Locks, node.Caches, node.Imbalance, node.Options, seams.LifetimeTime)
+        );
+    }
+
+    public static void AddStatusReader(Node node, ProblemList problems)
+    {
+        var engine = node.Engine;
+        var status = new StatusReader(
+            engine.Entries,
+            engine.Topology,
+            engine.Memory,
+            engine.Seams.Time,
+            node.Caches,
+            node.Imbalance,
+            node.Admission,
+            node.Events,
+            node.Operations
+        )
+        {
+            Troubles = new(engine.Locks, engine.Repair, engine.Restart),
+            Problems = problems,
+            History = node.History,
+        };
+        engine.Router.AddAwaited<StatusRequest>((_, request) => status.AnswerAsync(request));
+    }
+
+    public static void AddResponder(Node node, ProblemList problems, Func<IServiceProvider> services)
     {
         var engine = node.Engine;
         var details = new OwnDetails(
             node.Options,
             engine.Topology,
             node.Admission,
+            problems,
             () => DistCacheHealthChecksBuilderExtensions.CreateCheck(services()),
             engine.Locks,
             engine.Restart,

@@ -48,8 +48,7 @@ public static class DistCacheHealthChecksBuilderExtensions
         return new NodeHealthCheck(
             services.GetRequiredService<NodeLife>(),
             engine.Topology,
-            new ClusterHealth(engine.Context, engine.Membership, engine.Restart, engine.Seams.Transport, node.Options),
-            new OwnHealth(engine.Context, engine.Restart, engine.Locks, node.Imbalance, node.Options),
+            services.GetRequiredService<NodeShare>().Shared.Problems,
             new SingletonHealth(engine.Entries, engine.Topology),
             services.GetServices<ISource>()
         );

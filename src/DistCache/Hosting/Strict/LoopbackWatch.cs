@@ -16,9 +16,15 @@ internal sealed class LoopbackWatch(NodeContext context, DistCacheOptions option
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    private readonly long _startedAt = context.Time.GetTimestamp();
-    private bool _hasWarned;
-    private bool _hasMetOthers;
+    private long _startedAt;
+    private volatile bool _hasWarned;
+    private volatile bool _hasMetOthers;
+
+    /// <summary>Null before the warning, and once the node has met another node.</summary>
+    public string? Problem =>
+        _hasWarned && !_hasMetOthers
+            ? "This instance is alone, and other containers or machines cannot reach its loopback address (Cluster.Listen)."
+            : null;
 
     /// <summary>Call it when the node has joined. The work ends with the node's other background tasks.</summary>
     public void Start()
@@ -30,6 +36,7 @@ internal sealed class LoopbackWatch(NodeContext context, DistCacheOptions option
             && AdvertisedAddress.IsLoopback(context.Routing.Members.Self.Address)
         )
         {
+            _startedAt = context.Time.GetTimestamp();
             context.Tasks.RepeatAsync(nameof(LoopbackWatch), Interval, LookAsync, isDone: () => _hasMetOthers).Forget();
         }
     }

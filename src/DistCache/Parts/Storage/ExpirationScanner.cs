@@ -216,7 +216,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
             }
             else
             {
-                Log.EntriesEvicted(logger, now.EvictedForSize - _loggedEvicted, state.SizeLimit, now.Entries);
+                Log.EntriesEvicted(logger, now.EvictedForSize - _loggedEvicted, state.SizeLimit, now.Entries - now.Tombstones);
             }
 
             _loggedEvicted = now.EvictedForSize;

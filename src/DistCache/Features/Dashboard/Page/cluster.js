@@ -18,7 +18,7 @@ function draw(view) {
     at: view.at, seconds: known.length ? seconds : 0, ...add(known), times: addTimes(known), failures: sum(known, change => change.failures), evictions: sum(known, change => change.evictions),
     uses: Object.keys(uses).map(use => ({ use, ...useIn(known, use) })).filter(counts => counts.operations),
     commands: addCommands(known),
-    entries: sum(statuses, status => status.entries), used: sum(statuses, status => status.usedBytes), limit: sum(statuses, status => status.limitBytes),
+    entries: sum(statuses, status => status.entries), used: sum(statuses, status => status.usedBytes),
   });
 
   at('cluster').textContent = view.cluster;
@@ -28,7 +28,8 @@ function draw(view) {
   const copies = view.verdict.lacksCopies ? 'some copies are missing' : `${view.copies} ${view.copies === 1 ? 'copy' : 'copies'} of each entry`;
   at('seen').textContent = `seen by ${view.node} · ${copies}`;
   drawVerdict(view);
-  drawFigures();
+  drawProblems(view.problems ?? []);
+  drawFigures(statuses.map(roomOf));
   drawCharts();
   drawPast(view.history);
   drawMemory(view.memory);
@@ -86,7 +87,17 @@ function say(level, text) {
   if (at('verdict').textContent !== text) at('verdict').textContent = text;
 }
 
-function drawFigures() {
+// An unchanged list is not drawn again, so that a viewer can select and copy its text.
+function drawProblems(problems) {
+  at('problem-card').hidden = !problems.length;
+  if (at('problems').textContent === problems.map(problem => problem.text).join('')) return;
+  at('problems').replaceChildren(...problems.map(problem => make('li', problem.text, problem.isSevere ? { class: 'failed' } : {})));
+}
+
+// A server evicts when its room for entries is full. A client has no such room, and a member of release 0.5 or earlier does not report it.
+const roomOf = status => status.entryLimitBytes ? { used: status.entryBytes, limit: status.entryLimitBytes } : { used: status.usedBytes, limit: status.limitBytes };
+
+function drawFigures(rooms) {
   const now = points.at(-1), last = recent(10_000), seconds = sum(last, point => point.seconds), times = addTimes(last);
   at('rate').textContent = number(seconds ? add(last).operations / seconds : null);
   at('failures').textContent = number(seconds ? sum(last, point => point.failures) / seconds : null);
@@ -94,7 +105,8 @@ function drawFigures() {
   at('median').textContent = duration(quantile(times, .5));
   at('slow').textContent = duration(quantile(times, .99));
   at('memory').textContent = size(now.used);
-  at('budget').textContent = now.limit ? `${percent(now.used / now.limit)} of ${size(now.limit)}` : '';
+  const room = sum(rooms, one => one.limit);
+  at('budget').textContent = room ? `entries fill ${percent(sum(rooms, one => one.used) / room)} of ${size(room)}` : '';
   at('entries').textContent = number(now.entries);
   at('evictions').textContent = number(seconds ? sum(last, point => point.evictions) / seconds : null);
 }
@@ -193,7 +205,8 @@ function drawMember(member, change, index, seconds) {
     ...(status?.singletons ?? []).map(name => make('small', `runs ${name}`, { class: 'singleton' })));
   cell('share', member.isClient ? 'client' : percent(member.share));
   if (!status) { for (let i = 0; i < 5; i++) row.append(make('td')); return row; }
-  cell('memory', make('meter', undefined, { min: 0, max: status.limitBytes, value: status.usedBytes, 'aria-label': 'Memory' }), make('small', `${percent(status.usedBytes / status.limitBytes)} of ${mebibytes(status.limitBytes)}`));
+  const { used, limit } = roomOf(status);
+  cell('memory', make('meter', undefined, { min: 0, max: limit, high: .9 * limit, value: used, 'aria-label': 'Memory' }), make('small', `${percent(used / limit)} of ${mebibytes(limit)}`));
   cell('entries', count.format(status.entries), ...(status.pendingWrites ? [make('small', `${count.format(status.pendingWrites)} pending ${status.pendingWrites === 1 ? 'write' : 'writes'}`)] : []));
   cell('near copies', count.format(status.nearEntries), ...(status.nearHits ? [make('small', `${size(status.nearBytes)} · ${count.format(status.nearHits)} hits`)] : []));
   cell('operations', change ? `${number(change.operations / seconds)}/s` : '–', ...(status.locks ? [make('small', `${count.format(status.locks)} ${status.locks === 1 ? 'lock' : 'locks'} held`)] : []));

@@ -30,7 +30,7 @@ internal sealed class EngineTopology(NodeContext context, EngineMemory memory, M
         var routing = context.Routing.Current;
         return new NodeStatistics(
             routing.View.Self.Name.ToString(),
-            entries.Entries,
+            entries.Entries - entries.Tombstones,
             entries.Tombstones,
             entries.TombstoneBytes,
             entries.Bytes + nearCopies.Bytes,
@@ -41,7 +41,11 @@ internal sealed class EngineTopology(NodeContext context, EngineMemory memory, M
             entries.ProtectedBytes,
             memory.Store.ProtectedLimit,
             memory.Store.Tier?.Statistics
-        );
+        )
+        {
+            EntryBytes = routing.IsClient ? 0 : entries.Bytes,
+            EntryLimitBytes = routing.IsClient ? 0 : memory.Store.SizeLimit,
+        };
     }
 
     public Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter, byte[]? searchPrefix = null, bool omitsHotKeys = false)

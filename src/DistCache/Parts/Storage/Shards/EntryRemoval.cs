@@ -62,7 +62,12 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
         }
 
         counters.EvictedForSize += header.Shape.IsTombstone ? 0 : 1;
-        counters.ProtectedEvicted += header.Segment is Segment.Protected or Segment.Presumed ? 1 : 0;
+        if (header.Segment is Segment.Protected or Segment.Presumed)
+        {
+            counters.ProtectedEvicted++;
+            counters.ProtectedEvictedAt = state.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        }
+
         if (header.Shape.IsTombstone && !IsConfirmedTombstone(header))
         {
             DropTombstone(store.Index.KeyOf(handle), header.Version);
@@ -108,6 +113,7 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
 
         var needsTombstone = !state.IsConfirmed(write.Slot, write.Info.Version.Clock) && !KeySpaces.Has(write.Key, KeyTraits.LooseCopies);
         counters.EvictedOnArrival++;
+        counters.EvictedOnArrivalAt = state.Time.GetUtcNow().ToUnixTimeMilliseconds();
         state.Journal?.Evicted(write.Key, write.Info.Version, needsTombstone);
         if (needsTombstone)
         {

@@ -93,4 +93,11 @@ internal readonly record struct MemoryStatistics(
     long ProtectedBytes,
     long ProtectedEvicted,
     long EvictedOnArrival
-);
+)
+{
+    /// <summary>When <see cref="ProtectedEvicted"/> last grew, in milliseconds since 1970 on the clock of expiration.</summary>
+    public long ProtectedEvictedAt { get; init; }
+
+    /// <summary>When <see cref="EvictedOnArrival"/> last grew.</summary>
+    public long EvictedOnArrivalAt { get; init; }
+}

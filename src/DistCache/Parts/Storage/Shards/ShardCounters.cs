@@ -33,7 +33,11 @@ internal sealed class ShardCounters
 
     public long ProtectedEvicted { get; set; }
 
+    public long ProtectedEvictedAt { get; set; }
+
     public long EvictedOnArrival { get; set; }
+
+    public long EvictedOnArrivalAt { get; set; }
 
     public long Expired { get; set; }
 
@@ -73,6 +77,8 @@ internal sealed class ShardCounters
             TombstonesDropped = sum.TombstonesDropped + TombstonesDropped,
             ProtectedBytes = sum.ProtectedBytes + ProtectedBytes,
             ProtectedEvicted = sum.ProtectedEvicted + ProtectedEvicted,
+            ProtectedEvictedAt = Math.Max(sum.ProtectedEvictedAt, ProtectedEvictedAt),
             EvictedOnArrival = sum.EvictedOnArrival + EvictedOnArrival,
+            EvictedOnArrivalAt = Math.Max(sum.EvictedOnArrivalAt, EvictedOnArrivalAt),
         };
 }

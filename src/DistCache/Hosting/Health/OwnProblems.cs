@@ -1,0 +1,101 @@
+using DistCache.Diagnostics;
+using DistCache.Engine;
+using DistCache.Routing;
+
+namespace DistCache.Hosting;
+
+/// <summary>Finds the problems of this node's own parts, for the <see cref="ProblemList"/>.</summary>
+internal sealed class OwnProblems(
+    NodeContext node,
+    RestartPart restart,
+    LockPart locks,
+    NodeCaches caches,
+    ImbalanceDetector imbalance,
+    DistCacheOptions options,
+    TimeProvider lifetimeTime
+)
+{
+    /// <summary>How long a loss of entries stays in the list: as long as the dashboard's charts show it.</summary>
+    private static readonly TimeSpan LossMemory = NodeHistory.Length;
+
+    /// <summary>Calls are counted for the whole process, which may have had another node before.</summary>
+    private readonly long _earlierFailures = CallCounts.Read().Failures;
+
+    /// <summary>What a starting node does with its saved files, as the rest of a sentence that begins with "it".</summary>
+    public string? StartProgress => restart.WarmStart?.Progress;
+
+    private string? PersistenceProblem =>
+        restart.DiskLog switch
+        {
+            { Problem: { } problem } => $"Entries are not written to Persistence.Folder: {problem}.",
+            { Stall: { } stall } => $"Changes wait to be written to Persistence.Folder: {stall}.",
+            _ => null,
+        };
+
+    private string? LocalProblem =>
+        options.LocalCause switch
+        {
+            LocalCause.NoSecret =>
+                "This instance shares nothing with others, because the environment is Development and Secret is not set.",
+            LocalCause.NoListen => "This instance shares nothing with others, because Cluster.Listen is not set.",
+            _ => null,
+        };
+
+    public IEnumerable<NodeProblem?> Find(NodePhase phase)
+    {
+        if (phase != NodePhase.Leaving)
+        {
+            var voters = locks.Majority.Describe();
+            yield return NodeProblem.Degraded(ProblemIds.Disk, PersistenceProblem);
+            yield return NodeProblem.Degraded(ProblemIds.Disk, node.Store.Tier?.Problem);
+            yield return NodeProblem.Degraded(ProblemIds.NoQuorum, voters?.Problem);
+            yield return NodeProblem.Degraded(ProblemIds.NoMajorityRule, voters?.Warning);
+        }
+
+        if (phase != NodePhase.Unused && options.Cluster.Listen is not null)
+        {
+            yield return NodeProblem.Degraded(ProblemIds.UnfinishedChange, new PeerSecurity(options).UnfinishedChange);
+        }
+
+        foreach (var runner in caches.Singletons)
+        {
+            if (phase != NodePhase.Starting && runner.Problem is { } problem)
+            {
+                yield return NodeProblem.Degraded(ProblemIds.Singleton, $"The service \"{runner.Registration.Name}\" {problem}.");
+            }
+        }
+    }
+
+    public IEnumerable<NodeProblem?> FindNotes()
+    {
+        var stored = node.Store.Statistics;
+        var recently = (lifetimeTime.GetUtcNow() - LossMemory).ToUnixTimeMilliseconds();
+        if (stored.ProtectedEvicted > 0 && stored.ProtectedEvictedAt > recently)
+        {
+            yield return NodeProblem.Note(
+                ProblemIds.ProtectedEvicted,
+                $"Sessions or other protected entries were evicted in the last {LossMemory.TotalMinutes} minutes. "
+                    + "Raise Memory.SizeLimit or Memory.ProtectedShare."
+            );
+        }
+
+        if (stored.EvictedOnArrival > 0 && stored.EvictedOnArrivalAt > recently)
+        {
+            yield return NodeProblem.Note(
+                ProblemIds.NoRoom,
+                $"Values found no room beside the protected entries in the last {LossMemory.TotalMinutes} minutes. Raise Memory.SizeLimit."
+            );
+        }
+
+        if (CallCounts.HasFailedWithin(TimeSpan.FromMinutes(1)) && CallCounts.Read().Failures > _earlierFailures)
+        {
+            yield return NodeProblem.Note(ProblemIds.FailedCalls, "Calls of the cache have failed in the last minute.");
+        }
+
+        yield return NodeProblem.Note(ProblemIds.LocalCache, LocalProblem);
+        yield return NodeProblem.Note(
+            ProblemIds.UnevenLoad,
+            imbalance.Problem is { } figures ? $"Uneven load: this node has {figures}." : null
+        );
+    }
+}
