@@ -20,14 +20,12 @@ internal static class Answers
             return;
         }
 
-        context.Response.Headers.CacheControl = "no-store";
         await context.Response.WriteAsJsonAsync(result, format, cancellationToken: context.RequestAborted).ConfigureAwait(false);
     }
 
     public static Task RefuseAsync(HttpContext context, int status, string reason)
     {
         context.Response.StatusCode = status;
-        context.Response.Headers.CacheControl = "no-store";
         context.Response.ContentType = "text/plain; charset=utf-8";
         return context.Response.WriteAsync(reason, context.RequestAborted);
     }

@@ -35,7 +35,6 @@ internal static class DashboardPage
     {
         context.Response.Headers.ContentSecurityPolicy = Policy;
         context.Response.Headers.XContentTypeOptions = "nosniff";
-        context.Response.Headers.CacheControl = "no-cache";
         context.Response.ContentType = "text/html; charset=utf-8";
         await context.Response.Body.WriteAsync(Document, context.RequestAborted).ConfigureAwait(false);
     }

@@ -40,6 +40,8 @@ public static class DistCacheDashboardExtensions
         var searches = new SearchEndpoints(new ClusterSearch(node, TimeProvider.System), inspector, rights, options.ShowKeys);
         var removals = new RemovalEndpoints(inspector, rights);
         var group = endpoints.MapGroup(path);
+        NeverCached.Mark(group);
+        group.AddEndpointFilter(NeverCached.ForbidStorageAsync);
         group.AddEndpointFilter(new DashboardAccess().CheckAsync);
         group.MapGet("", DashboardPage.ShowAsync);
         group.MapGet("live", live.StreamAsync);

@@ -23,7 +23,6 @@ internal sealed class LiveEndpoint(DashboardFeed feed)
         try
         {
             context.Response.ContentType = "text/event-stream";
-            context.Response.Headers.CacheControl = "no-cache";
 
             // By default nginx holds a response back until a buffer is full, and so does ASP.NET Core's response compression.
             context.Response.Headers["X-Accel-Buffering"] = "no";
