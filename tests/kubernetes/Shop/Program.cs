@@ -22,7 +22,7 @@ if (builder.Configuration.GetValue<bool>("NeverReady"))
 
 var app = builder.Build();
 app.UseHealthChecks("/health");
-app.MapGet("/started", (DistCacheCluster cluster) => Results.StatusCode(cluster.View.Members.Length > 1 ? 200 : 503)).ShortCircuit();
+app.UseDistCacheStartupProbe("/started");
 app.Use(ReportUnavailableAsync);
 app.UseAuthentication();
 
