@@ -71,7 +71,10 @@ internal sealed class HttpJobs(Uri server, string? password, X509ChainPolicy? tr
         }
         catch (TimeoutException)
         {
-            throw new CommandException($"No DistCache server answers at {server} within {timeout.TotalSeconds} s. {Remedy}");
+            throw new CommandException(
+                $"No DistCache server answers at {server} within {timeout.TotalSeconds} s. "
+                    + "Its machine may be busy or off, or the network drops the packets. Try again."
+            );
         }
         catch (JsonException)
         {

@@ -181,6 +181,37 @@ internal sealed class EmbeddedClusterTests : ServerTest
         Assert.That(await cluster[0].GetAsync(keys), Has.All.Null);
     }
 
+    [Test]
+    [Platform(ClusterTest.Unix)]
+    public async Task Tool_WhileItsSeedIsPaused_BlamesNoSetting_AndSucceedsIfTheSeedGoesOn()
+    {
+        await using var cluster = CreateCluster(1);
+        await cluster.StartAllAsync();
+        cluster[0].Pause();
+
+        var failing = AssertFailsAsync($"status {Peers}", "timed out.*busy");
+
+        // The second command loses at least its first handshake, and is still trying when the first command gives up.
+        await Task.Delay(TimeSpan.FromSeconds(12));
+        var patient = RunAsync($"status {Peers}");
+        var failure = await failing;
+        cluster[0].Continue();
+
+        Assert.That(failure.Errors, Does.Not.Match("settings|secret|certificate"));
+        Assert.That(await patient, Does.Contain("node-1"));
+    }
+
+    [Test]
+    public async Task Check_AfterProtectedEntriesWereEvicted_HasANoteAndKeepsItsExitCode()
+    {
+        await using var cluster = CreateCluster(1, "--DistCache:Memory:SizeLimit=16MiB", "--DistCache:Memory:ProtectedPrefixes:0=basket:");
+        await cluster.StartAllAsync();
+        await cluster[0].SetAsync([.. Enumerable.Range(0, 300).Select(static i => $"basket:{i}")], new string('x', 100_000));
+
+        Assert.That(await CheckAsync($"{Peers} --allow few-copies", exitCode: 0), Has.One.StartWith("note protected-evicted node-1:"));
+        Assert.That(await RunAsync($"status {Peers}"), Does.Contain("Health:  Healthy").And.Match(@"(9\d|100)%\s*$"));
+    }
+
     /// <summary>A node of release 0.4 says that it may stop, so the tool must find the wait in that node's health.</summary>
     [TestCase(null)]
     [TestCase("0.4", Category = "Extended")]

@@ -9,18 +9,28 @@ namespace DistCache.Hosting;
 /// Reaches a cluster without joining it. An empty exchange returns a seed's members and announces nobody. All seeds are asked, so that the
 /// list has both sides of a cluster that has split.
 /// </summary>
-internal sealed class VisitorLink(IEnumerable<string> seeds, IPeerTransport transport) : AdminLink
+internal sealed class VisitorLink(IEnumerable<string> seeds, IPeerTransport transport, TimeProvider time) : AdminLink
 {
     /// <summary>A range of seeds can have a hundred closed ports.</summary>
     private const int FaultsShown = 3;
+
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(250);
 
     public override async Task<MemberList> ListAsync(CancellationToken cancellationToken)
     {
         var source = CombinedSeedSource.Parse(seeds, NullLogger.Instance);
         var addresses = (await source.ResolveAsync(cancellationToken).ConfigureAwait(false)).Addresses.ToArray();
-        var asked = addresses.Select(seed => transport.SendAsync(seed, new ExchangeRequest([]), ReplyTimeout, cancellationToken).AsTask());
-        var replies = await Task.WhenAll(asked).ConfigureAwait(false);
+        var replies = await AskSeedsAsync(addresses, cancellationToken).ConfigureAwait(false);
         var refusals = Faults(static kind => kind == FaultKind.Refused);
+        if (OnlyTimedOut(replies))
+        {
+            throw new DistCacheUnavailableException(
+                $"The seeds have timed out for {ReplyTimeout.TotalSeconds} s. "
+                    + string.Join(' ', Faults(static kind => kind == FaultKind.TimedOut).Take(FaultsShown))
+                    + " A machine may be busy or off, or the network drops the packets. Try again."
+            );
+        }
+
         if (WithOwners(Merge(replies.OfType<ExchangeReply>())) is not [_, ..] members)
         {
             var reasons =
@@ -44,12 +54,51 @@ internal sealed class VisitorLink(IEnumerable<string> seeds, IPeerTransport tran
 
     public override bool IsSelf(Member member) => false;
 
-    public override ValueTask<PeerReply> SendAsync(
+    /// <summary>Connects again after a handshake that has timed out. A request that was sent is never repeated.</summary>
+    public override async ValueTask<PeerReply> SendAsync(
         Member member,
         PeerRequest request,
         TimeSpan timeout,
         CancellationToken cancellationToken
-    ) => transport.SendAsync(member.Address, request, timeout, cancellationToken);
+    )
+    {
+        var (startedAt, left) = (time.GetTimestamp(), timeout);
+        while (true)
+        {
+            var reply = await transport.SendAsync(member.Address, request, left, cancellationToken).ConfigureAwait(false);
+            left = timeout - time.GetElapsedTime(startedAt) - RetryInterval;
+            if (reply is not PeerFault { Kind: FaultKind.TimedOut, IsUnsent: true } || left < RetryInterval)
+            {
+                return reply;
+            }
+
+            await Task.Delay(RetryInterval, time, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>A seed has timed out, and no seed has answered or refused. That says nothing about the settings.</summary>
+    private static bool OnlyTimedOut(PeerReply[] replies) =>
+        Array.Exists(replies, static reply => reply is PeerFault { Kind: FaultKind.TimedOut })
+        && Array.TrueForAll(replies, static reply => reply is PeerFault { Kind: not FaultKind.Refused });
+
+    /// <summary>One answer ends the attempts, because the seed of a machine that is off would otherwise delay every command.</summary>
+    private async Task<PeerReply[]> AskSeedsAsync(PeerAddress[] addresses, CancellationToken cancellationToken)
+    {
+        var startedAt = time.GetTimestamp();
+        while (true)
+        {
+            var asked = addresses.Select(seed =>
+                transport.SendAsync(seed, new ExchangeRequest([]), ReplyTimeout, cancellationToken).AsTask()
+            );
+            var replies = await Task.WhenAll(asked).ConfigureAwait(false);
+            if (!OnlyTimedOut(replies) || time.GetElapsedTime(startedAt) >= ReplyTimeout)
+            {
+                return replies;
+            }
+
+            await Task.Delay(RetryInterval, time, cancellationToken).ConfigureAwait(false);
+        }
+    }
 
     /// <summary>A member that is alive for any seed counts as alive, and is asked. Each side of a split takes the other for dead.</summary>
     private static Member[] Merge(IEnumerable<ExchangeReply> replies) =>

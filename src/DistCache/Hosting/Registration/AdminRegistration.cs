@@ -89,7 +89,13 @@ internal static class AdminRegistration
         // Without the name of an application, members with the default cluster name do not take the visitor for a second application.
         var node = new Node(options, TimeProvider.System, TimeProvider.System, application: "");
         var (cluster, seams) = (node.Options.Cluster, node.Engine.Seams);
-        return new DistCacheAdmin(new VisitorLink(cluster.Seeds, seams.Transport), cluster.Name, seams.Clock, seams.Time, node.Dispose);
+        return new DistCacheAdmin(
+            new VisitorLink(cluster.Seeds, seams.Transport, seams.Time),
+            cluster.Name,
+            seams.Clock,
+            seams.Time,
+            node.Dispose
+        );
     }
 
     /// <summary>A member's section may configure features that a visitor lacks. Strict would refuse those settings as unused.</summary>

@@ -14,6 +14,9 @@ internal static class TransportLimits
     /// </summary>
     public static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(5);
 
+    /// <summary>How a listener of any release begins its reason after the <see cref="HandshakeTimeout"/>. Diallers recognize it.</summary>
+    public const string LateHandshake = "No complete handshake";
+
     /// <summary>
     /// How many connections a node dials at once whose last handshake was too slow. On a saturated machine, handshakes with all members
     /// would otherwise keep each other from ever finishing in time. The three connections to one paused peer do not reach this limit.

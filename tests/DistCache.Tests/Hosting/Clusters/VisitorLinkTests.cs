@@ -13,7 +13,8 @@ internal sealed class VisitorLinkTests
     {
         var link = new VisitorLink(
             ["127.0.0.1:1"],
-            new Network(_ => new ExchangeReply([Server("a", firstWaits), Server("b", secondWaits)]))
+            new Network(_ => new ExchangeReply([Server("a", firstWaits), Server("b", secondWaits)])),
+            TimeProvider.System
         );
 
         var list = await link.ListAsync(CancellationToken.None);
@@ -32,12 +33,34 @@ internal sealed class VisitorLinkTests
             : answering is null ? new PeerFault(FaultKind.Failed, "It is silent.")
             : new ExchangeReply([Server(answering, 0), a with { State = MemberState.Dead }])
         );
-        var link = new VisitorLink(["127.0.0.1:1"], network);
+        var link = new VisitorLink(["127.0.0.1:1"], network, TimeProvider.System);
         var list = await link.ListAsync(CancellationToken.None);
 
         var report = await new ReportReader(link, "shop").ReadAsync(list, Patience.Time, CancellationToken.None);
 
         Assert.That(report.Members.Select(static member => member.AnswersAlthoughDead), Is.EqualTo([false, answers]));
+    }
+
+    [TestCase(true, 2)]
+    [TestCase(false, 1)]
+    public async Task Request_ThatTimesOut_IsRepeatedOnlyIfItWasNotSent(bool isUnsent, int expectedAttempts)
+    {
+        var attempts = 0;
+        var network = new Network(_ => ++attempts == 1 ? PeerFault.TimedOut with { IsUnsent = isUnsent } : Ack.Instance);
+        var link = new VisitorLink([], network, TimeProvider.System);
+
+        await link.SendAsync(new(Server("a", 0), true), new AdminRequest(AdminRequest.MayStop), Patience.Time, CancellationToken.None);
+
+        Assert.That(attempts, Is.EqualTo(expectedAttempts));
+    }
+
+    [Test]
+    public async Task Seed_ThatTimesOutOnce_IsAskedAgain()
+    {
+        var replies = new Queue<PeerReply>([PeerFault.TimedOut, new ExchangeReply([Server("a", 0)])]);
+        var link = new VisitorLink(["127.0.0.1:1"], new Network(_ => replies.Dequeue()), TimeProvider.System);
+
+        Assert.That((await link.ListAsync(CancellationToken.None)).Members, Has.One.Items);
     }
 
     private static MemberRecord Server(string name, int unsettledMilliseconds) =>

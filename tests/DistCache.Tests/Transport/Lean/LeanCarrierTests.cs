@@ -151,6 +151,12 @@ internal sealed class LeanCarrierTests(DataCarrier lean)
         yield return Case("not MessagePack", Data(RawStream.Frame(0xC1)), FaultKind.Refused, "code 193");
         yield return Case("an unknown frame", Frame((FrameType)5, 0, StreamId, []), FaultKind.Refused, "type 5");
         yield return Case("other trailers", Frame(FrameType.Headers, 5, StreamId, [0x88]), FaultKind.Refused, "trailers");
+        yield return Case(
+            "a time-out",
+            Trailers(new(StatusCode.ResourceExhausted, "No complete handshake within 5 s")),
+            FaultKind.TimedOut,
+            "gave up waiting"
+        );
         yield return Case("a status", Trailers(new(StatusCode.InvalidArgument, "It is\nwrong.")), FaultKind.Refused, "status 3: It is");
         yield return Case("the end", Trailers(Status.DefaultSuccess), FaultKind.Unreachable, "closed the connection");
         yield return Case("a reset", Frame(FrameType.Reset, 0, StreamId, new byte[4]), FaultKind.Unreachable, "reset");

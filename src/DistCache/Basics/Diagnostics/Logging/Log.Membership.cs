@@ -69,7 +69,8 @@ internal static partial class Log
         212,
         LogLevel.Warning,
         "Member {Member} is running but does not respond at {Address}, the address that it advertises. "
-            + "It owns no slots until it does. Set Cluster.Advertise of that node to an address that the other members can reach."
+            + "It owns no slots until it does. On a busy machine that ends by itself. Only if the health check still reports it after a "
+            + "minute, check the firewall and Cluster.Advertise of that node."
     )]
     public static partial void MemberUnreachable(ILogger logger, NodeName member, PeerAddress address);
 
@@ -85,7 +86,8 @@ internal static partial class Log
         214,
         LogLevel.Warning,
         "The other members cannot reach this node at {Address}, so it owns no slots. "
-            + "Set Cluster.Advertise to an address that they can reach."
+            + "On a busy machine that ends by itself. Only if the health check still reports it after a minute, check the firewall and "
+            + "Cluster.Advertise."
     )]
     public static partial void SelfUnreachable(ILogger logger, PeerAddress address);
 

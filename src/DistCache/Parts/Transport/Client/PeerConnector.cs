@@ -26,6 +26,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
 
     private readonly byte[] _nonce = RandomNumberGenerator.GetBytes(Hello.NonceBytes);
     private readonly TimeLimit _lifetime = new(TransportLimits.HandshakeTimeout, context.Time);
+    private readonly long _startedAt = context.Time.GetTimestamp();
     private readonly LeanDial? _lean = triesLean ? new(context, address) : null;
     private readonly WriteLoopGate _gate = new();
     private AsyncDuplexStreamingCall<Batch, Batch>? _call;
@@ -45,6 +46,10 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
 
     /// <summary>True once the address has accepted a TCP connection.</summary>
     public bool IsConnected => _socket is not null || _lean is { IsConnected: true };
+
+    /// <summary>In a busy process the timer is late, so the listener's own time-out can close the connection first.</summary>
+    private bool IsOverdue =>
+        _lifetime.IsCancellationRequested || context.Time.GetElapsedTime(_startedAt) >= TransportLimits.HandshakeTimeout;
 
     private ConnectionKind Kind => context.Settings.Security.SentKind;
 
@@ -114,6 +119,11 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             { StatusCode: StatusCode.OK or StatusCode.Unavailable or StatusCode.Cancelled } => new PeerFault(
                 FaultKind.Unreachable,
                 $"{address} closed the connection. {LogSanitizer.Clean(status.Detail)}".TrimEnd()
+            ),
+            { StatusCode: StatusCode.ResourceExhausted }
+                when status.Detail.StartsWith(TransportLimits.LateHandshake, StringComparison.Ordinal) => new PeerFault(
+                FaultKind.TimedOut,
+                $"{address} gave up waiting: {LogSanitizer.Clean(status.Detail)}"
             ),
             _ => new PeerFault(
                 FaultKind.Refused,
@@ -207,7 +217,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             _ when Find<PeerFaultException>(exception) is { } known => known.Fault,
             ProtocolViolationException violation => new PeerFault(FaultKind.Refused, $"{address}: {violation.Message}"),
             _ when context.Closing.IsCancellationRequested => PeerConnection.Closing,
-            _ when _lifetime.IsCancellationRequested => new PeerFault(
+            _ when IsOverdue => new PeerFault(
                 FaultKind.TimedOut,
                 $"{address} did not complete the handshake within {TransportLimits.HandshakeTimeout.TotalSeconds} s."
             ),

@@ -61,7 +61,7 @@ internal static class ServerHandshake
             throw new ProtocolViolationException(
                 StatusCode.ResourceExhausted,
                 "silent",
-                $"No complete handshake within {TransportLimits.HandshakeTimeout.TotalSeconds} s, or too many handshakes at once."
+                $"{TransportLimits.LateHandshake} within {TransportLimits.HandshakeTimeout.TotalSeconds} s, or too many handshakes at once."
             );
         }
 

@@ -28,8 +28,11 @@ internal sealed class PeerServer : IAsyncDisposable
     /// <summary>Enough for the opening of a lean dialler, and for the first message of its TLS handshake.</summary>
     private const int PeekedBytes = 4 << 10;
 
-    private const string NoRequest = "It closed without a request over HTTP/2.";
-    private const string NoTls = "It closed without a request over HTTP/2 and TLS: it may not take this node's certificate.";
+    /// <summary>A peer that gives up waiting closes just as a peer that rejects this node does. Only that peer knows its reason.</summary>
+    private const string MayBeBusy = "A time-out on a busy machine causes that. If it repeats, the log of that peer has the reason.";
+
+    private const string NoRequest = "It closed without a request over HTTP/2. " + MayBeBusy;
+    private const string NoTls = "It closed without a request over HTTP/2 and TLS. " + MayBeBusy;
 
     private const string Neither = "It speaks neither TLS nor HTTP/2.";
     private const string UnexpectedTls = "It speaks TLS, which is not set up here (Cluster.Tls). " + FirstByte.AlignStages;

@@ -152,7 +152,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
                 _connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.RequestClose();
                 break;
             default:
-                Abort($"No channel within {TransportLimits.HandshakeTimeout.TotalSeconds} s.");
+                Abort($"No channel within {TransportLimits.HandshakeTimeout.TotalSeconds} s. One of the two machines may be busy.");
                 break;
         }
     }
