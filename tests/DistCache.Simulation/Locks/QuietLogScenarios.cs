@@ -31,13 +31,17 @@ internal sealed class QuietLogScenarios : MajorityScenario
     }
 
     [Test]
-    public void Majority_ThatIsLost_IsAWarningAlsoWithoutALock()
+    public void Majority_ThatIsLost_IsAWarningOnlyOnceALockIsAskedFor()
     {
         Form(servers: 3);
         Simulation.Run(5 * Second);
 
         Array.ForEach(Nodes[1..], static node => node.Crash(isMachineOff: true));
-        Simulation.Run(20 * Second);
+        Simulation.Run(200 * Second);
+        Assert.That(Events, Has.None.InRange(690, 699));
+
+        Assert.That(() => TryLock(Nodes[0]), Throws.TypeOf<DistCacheUnavailableException>());
+        Simulation.Run(5 * Second);
 
         Assert.That(Events, Does.Contain(LocksRefused).And.Not.Contain(VotersChanged));
     }

@@ -65,11 +65,10 @@ internal static partial class Log
     public static partial void LocksRefused(ILogger logger, LogLevel level, string problem);
 
     [LoggerMessage(
-        692,
-        LogLevel.Warning,
-        "This node gives up its voters for renewing locks, because {Reason}. The locks that these voters have confirmed are lost."
+        EventId = 692,
+        Message = "This node gives up its voters for renewing locks, because {Reason}. The locks that these voters have confirmed are lost."
     )]
-    public static partial void VotersAbandoned(ILogger logger, string reason);
+    public static partial void VotersAbandoned(ILogger logger, LogLevel level, string reason);
 
     [LoggerMessage(693, LogLevel.Warning, "{Problem} This is expected while the setting is rolled out.")]
     public static partial void ServersDoNotVote(ILogger logger, string problem);
@@ -78,13 +77,12 @@ internal static partial class Log
     public static partial void VoterForgotten(ILogger logger, string node);
 
     [LoggerMessage(
-        695,
-        LogLevel.Warning,
-        "This server has stopped voting on renewing locks. For {Seconds} s the seeds from {Source} have not listed it and not all other "
-            + "instances have answered, so these may take it for gone. Look for a network partition, an outage of that source, or a long "
-            + "pause of this process."
+        EventId = 695,
+        Message = "This server has stopped voting on renewing locks. For {Seconds} s the seeds from {Source} have not listed it and not "
+            + "all other instances have answered, so these may take it for gone. Look for a network partition, an outage of that source, "
+            + "or a long pause of this process."
     )]
-    public static partial void ServerFenced(ILogger logger, string source, double seconds);
+    public static partial void ServerFenced(ILogger logger, LogLevel level, string source, double seconds);
 
     [LoggerMessage(
         EventId = 696,

@@ -199,7 +199,7 @@ internal sealed class ElectorateKeeper(
         if (survey.IsComplete && FindReasonToAbandon(present, survey) is { } reason)
         {
             founding.Abandon();
-            Log.VotersAbandoned(context.Logger, reason);
+            Log.VotersAbandoned(context.Logger, localVoter.WarningLevel, reason);
             var alert = new VoterStateRequest(Inquiry.Alert, localVoter.State.Gone);
             await Task.WhenAll(survey.StatesIn(present).Select(state => calls.AskAsync(state.Self.Address, alert))).ConfigureAwait(false);
             return;

@@ -3,10 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Locks;
 
-/// <summary>
-/// Logs each change of the voters and of their problems once. An application that takes no renewing lock reads only of a lost majority,
-/// which would refuse its first lock too.
-/// </summary>
+/// <summary>Logs each change of the voters and of their problems once. Without renewing locks, that is at the level Debug.</summary>
 internal sealed class ElectorateLog(LocalVoter voter, ILogger logger)
 {
     private readonly HashSet<string> _recoveryProblems = [];
@@ -27,8 +24,7 @@ internal sealed class ElectorateLog(LocalVoter voter, ILogger logger)
         }
 
         // A problem that was logged at Debug is logged again when it begins to matter.
-        var hasLostMajority = status.LacksMajority && status.Voters.Length > 0;
-        var level = voter.AreLocksUsed || hasLostMajority ? LogLevel.Warning : LogLevel.Debug;
+        var level = voter.WarningLevel;
         if (status.Problem is { } problem && (problem, level) != _problem && !voter.State.IsLeaving)
         {
             Log.LocksRefused(logger, level, problem);

@@ -114,7 +114,7 @@ internal sealed class Fence(NodeContext context, LocalVoter localVoter, VoterCal
         var isFenced = localVoter.Read().IsFenced || localVoter.IsSuspended;
         if (isFenced && !_wasFenced)
         {
-            Log.ServerFenced(context.Logger, _gone.Source!, Lease.TotalSeconds);
+            Log.ServerFenced(context.Logger, localVoter.WarningLevel, _gone.Source!, Lease.TotalSeconds);
         }
 
         _wasFenced = isFenced;

@@ -1,5 +1,6 @@
 using DistCache.Protocol;
 using DistCache.Routing;
+using Microsoft.Extensions.Logging;
 
 namespace DistCache.Locks;
 
@@ -119,6 +120,9 @@ internal sealed class LocalVoter
 
     /// <summary>Some node has asked for a renewing lock since this one started. Until then the voters concern nobody.</summary>
     public bool AreLocksUsed => _areLocksUsed;
+
+    /// <summary>The level for a problem of the voters.</summary>
+    public LogLevel WarningLevel => _areLocksUsed ? LogLevel.Warning : LogLevel.Debug;
 
     public void NoteUse() => _areLocksUsed = true;
 
