@@ -1,4 +1,5 @@
 using System.Text;
+using DistCache.Entries;
 using DistCache.Redis.Protocol;
 using DistCache.Redis.Values;
 

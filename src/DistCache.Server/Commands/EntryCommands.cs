@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Globalization;
 using DistCache.Server.Jobs;
 using DistCache.Server.Output;
 
@@ -7,10 +8,10 @@ namespace DistCache.Server.Commands;
 /// <summary>The commands <c>distcache keys</c>, <c>get</c>, <c>remove</c> and <c>remove-tag</c>.</summary>
 internal static class EntryCommands
 {
-    private static readonly Argument<string?> Prefix = Usage.Argument(
-        "prefix",
+    private static readonly Argument<string?> Pattern = Usage.Argument(
+        "pattern",
         ArgumentArity.ZeroOrOne,
-        "The beginning of a key as the application knows it, or of the path of a page."
+        "A pattern as in Redis, such as 'product:*', or the beginning of a key or of the path of a page."
     );
 
     private static readonly Argument<string?> Key = Usage.Argument(
@@ -31,6 +32,12 @@ internal static class EntryCommands
         "Names the entry by the id that \"distcache get\" prints."
     );
 
+    private static readonly Option<string> Limit = Usage.Flag<string>(
+        "--limit",
+        "number",
+        "The most keys to list. The default is all keys for a pattern, and 50 for a prefix."
+    );
+
     private static readonly Option<bool> All = new("--all")
     {
         Description = "Removes every entry with this name, such as all pages of a path.",
@@ -43,9 +50,11 @@ internal static class EntryCommands
     );
 
     public static Command CreateKeys() =>
-        new Command("keys", "Lists the first 50 keys that begin with a prefix, without sessions and sign-ins.") { Prefix }.WithPeerJob(
-            ListAsync
-        );
+        new Command("keys", "Lists the keys that match a pattern or begin with a prefix, without sessions and sign-ins.")
+        {
+            Pattern,
+            Limit,
+        }.WithPeerJob(ListAsync);
 
     public static Command CreateGet() =>
         new Command("get", "Prints the size, lifetime, owners and value of an entry.") { Key, Id }.WithPeerJob(GetAsync);
@@ -60,10 +69,33 @@ internal static class EntryCommands
 
     private static async Task<int> ListAsync(ParseResult parsed, PeerJobs jobs, CancellationToken cancellationToken)
     {
-        var found = await jobs.Admin.SearchKeysAsync(parsed.GetValue(Prefix) ?? "", cancellationToken);
-        Answer.Print(parsed, found, EntryText.List(found));
-        return ExitCodes.Done;
+        var (text, limit) = (parsed.GetValue(Pattern) ?? "", ParseLimit(parsed.GetValue(Limit)));
+        try
+        {
+            var found =
+                limit is null && !HasWildcard(text)
+                    ? await jobs.Admin.SearchKeysAsync(text, cancellationToken)
+                    : await jobs.Admin.ListKeysAsync(text, limit ?? int.MaxValue, cancellationToken);
+            Answer.Print(parsed, found, EntryText.List(found));
+            return ExitCodes.Done;
+        }
+        catch (ArgumentException exception)
+        {
+            throw new CommandException($"No key can match this pattern. {exception.Message}");
+        }
     }
+
+    private static int? ParseLimit(string? text) =>
+        text is null ? null
+        : int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var limit) && limit > 0 ? limit
+        : throw new CommandException($"--limit is \"{text}\"; it must be a whole number from 1 to {int.MaxValue}.");
+
+    private static bool HasWildcard(string? text) => text.AsSpan().ContainsAny(@"*?[\");
+
+    private static string[] HintAtWildcards(ParseResult parsed, ChosenKeys chosen) =>
+        chosen.Keys.Count == 0 && HasWildcard(parsed.GetValue(Key))
+            ? ["This command takes one exact key. Only \"distcache keys\" takes wildcards."]
+            : [];
 
     private static async Task<int> GetAsync(ParseResult parsed, PeerJobs jobs, CancellationToken cancellationToken)
     {
@@ -78,7 +110,7 @@ internal static class EntryCommands
         }
 
         var result = new GetResult(entries, chosen.HasMore, chosen.UnfinishedServers);
-        Answer.Print(parsed, result, EntryText.Describe(result));
+        Answer.Print(parsed, result, [.. EntryText.Describe(result), .. HintAtWildcards(parsed, chosen)]);
         return entries.Count > 0 ? ExitCodes.Done
             : chosen.IsComplete ? ExitCodes.No
             : throw Incomplete();
@@ -110,7 +142,7 @@ internal static class EntryCommands
         }
 
         var result = new RemoveResult(removed, chosen.HasMore, chosen.UnfinishedServers);
-        Answer.Print(parsed, result, EntryText.Describe(result));
+        Answer.Print(parsed, result, [.. EntryText.Describe(result), .. HintAtWildcards(parsed, chosen)]);
         return !chosen.IsComplete ? throw Incomplete()
             : removed.Count > 0 ? ExitCodes.Done
             : ExitCodes.No;

@@ -14,7 +14,7 @@ internal static class EntryText
         return
         [
             .. keys.Select(key => $"{KindOf(key).PadRight(width)}  {key.Name}").DefaultIfEmpty("No key was found."),
-            .. Gaps(found.HasMore ? "More keys match. Give a longer prefix." : null, found.UnfinishedServers),
+            .. Gaps(found.HasMore ? "More keys match. Raise --limit, or end a prefix with * to list all." : null, found.UnfinishedServers),
         ];
     }
 
@@ -73,7 +73,7 @@ internal static class EntryText
 
         if (unfinished.Count > 0)
         {
-            yield return $"Keys may be missing: the search of {string.Join(", ", unfinished)} did not finish in time.";
+            yield return $"Keys may be missing: the search of {string.Join(", ", unfinished)} did not finish.";
         }
     }
 }

@@ -142,6 +142,7 @@ internal sealed class EmbeddedClusterTests : ServerTest
             (await RunAsync($"keys {Files}")).TrimEnd().Split('\n'),
             Is.EquivalentTo(["Plain        product:1", "HybridCache  product:1", "HybridCache  product:2"])
         );
+        Assert.That(await RunAsync($"keys p*:? {Files}"), Is.EqualTo(await RunAsync($"keys {Files}")));
         Assert.That(
             await RunAsync($"get product:1 {Files}"),
             Does.Match(@"Owners:  node-\d, node-\d \(slot \d+\)\nExpires: in 5 h")
@@ -168,12 +169,17 @@ internal sealed class EmbeddedClusterTests : ServerTest
     }
 
     [Test]
-    public async Task Remove_OfMoreEntriesThanASearchReturns_FailsUntilAllAreGone()
+    public async Task MoreEntriesThanASearchReturns_AreAllListed_AndTheirRemovalFailsUntilAllAreGone()
     {
         await using var cluster = CreateCluster(1);
         await cluster.StartAllAsync();
         string[] keys = [.. Enumerable.Range(0, 60).Select(static i => $"hybrid/tenant-{i}:settings")];
         await cluster[0].SetAsync(keys, "value");
+
+        Assert.That((await RunForJsonAsync($"keys tenant-*:settings {Peers}"))["keys"]!.AsArray(), Has.Count.EqualTo(60));
+        Assert.That((await RunForJsonAsync($"keys settings --limit 55 {Peers}"))["keys"]!.AsArray(), Has.Count.EqualTo(55));
+        await AssertFailsAsync($"keys settings --limit 0 {Peers}", "--limit is \"0\"; it must be");
+        await RunForJsonAsync($"remove sett* --all {Peers}", exitCode: 3);
 
         await AssertFailsAsync($"remove settings --all {Peers}", "the search has not seen all keys");
         Assert.That((await cluster[0].GetAsync(keys)).OfType<string>(), Has.Exactly(10).Items);

@@ -138,6 +138,7 @@ internal static class LayerMap
             "Engine.ClusterTags",
             "Engine.KeyName",
             "Engine.KeySearch",
+            "Engine.PageAddress",
             "Hybrid.HybridEntry",
             "Hybrid.HybridStore",
             "OutputCache.OutputCacheHeader",

@@ -85,6 +85,47 @@ internal sealed class EntryJobTests
     }
 
     [Test]
+    public async Task List_ByAPattern_GivesWhatRedisWould_AndWhatBeginsWithTheText(CancellationToken token)
+    {
+        await Task.WhenAll(
+            "product:1 product:22 products list[1]:a".Split(' ').Select(key => Services.Cache().SetStringAsync(key, "", token))
+        );
+        await Services.GetRequiredService<HybridCache>().SetAsync("product:3", "object", cancellationToken: token);
+        await Services.Cache().SetStringAsync($"{Guid.NewGuid()}", "session", Sliding, token);
+        await Services.Cache().SetStringAsync("sess:1", "session", token);
+        (string Pattern, string Keys)[] cases =
+        [
+            ("product:*", "product:1 product:22 product:3"),
+            ("product:?", "product:1 product:3"),
+            ("*:[12]*", "product:1 product:22"),
+            ("hybrid:*", "product:3"),
+            ("*id*", ""),
+            ("list[1]", "list[1]:a"),
+            ("*", "list[1]:a product:1 product:22 product:3 products"),
+        ];
+
+        foreach (var (pattern, keys) in cases)
+        {
+            var found = await Admin.ListKeysAsync(pattern, 100, token);
+            Assert.That(string.Join(' ', found.Keys.Select(static key => key.Name)), Is.EqualTo(keys), pattern);
+        }
+
+        Assert.That((await Admin.FindKeysAsync("product:*", token)).Keys, Is.Empty, "A removal gets no wildcards.");
+    }
+
+    [Test]
+    public async Task List_OfMoreKeysThanOneReplyHolds_GivesEachOnce_OrStopsAtTheLimit(CancellationToken token)
+    {
+        string[] keys = [.. Enumerable.Range(0, 3_000).Select(static i => $"long:{i:D4}".PadRight(2_000, 'x'))];
+        await Parallel.ForEachAsync(keys, token, async (key, token) => await Services.Cache().SetStringAsync(key, "", token));
+
+        var (all, some) = (await Admin.ListKeysAsync("long:*", 3_000, token), await Admin.ListKeysAsync("long:*", 70, token));
+
+        Assert.That(all.Keys.Select(static key => key.Name), Is.EqualTo(keys));
+        Assert.That((all.HasMore, all.UnfinishedServers.Count, some.Keys.Count, some.HasMore), Is.EqualTo((false, 0, 70, true)));
+    }
+
+    [Test]
     public async Task Remove_OfAnObject_EndsItInTheLocalCacheOfEachNode(CancellationToken token)
     {
         var caches = _hosts.ConvertAll(static host => host.Services.GetRequiredService<HybridCache>());
@@ -127,7 +168,7 @@ internal sealed class EntryJobTests
         }
 
         var found = await Admin.FindKeysAsync("/café", token);
-        Assert.That(found.Keys.Select(static key => key.Name), Is.EqualTo(["GET HTTP A/CAFÉ Q *=", "GET HTTP B/CAFÉ Q *="]));
+        Assert.That(found.Keys.Select(static key => key.Name), Is.EqualTo(["http://a/café", "http://b/café"]));
         Assert.That(found.HasMore, Is.False);
     }
 

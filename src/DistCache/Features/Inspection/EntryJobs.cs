@@ -7,7 +7,7 @@ using DistCache.Protocol;
 namespace DistCache.Inspection;
 
 /// <summary>The <see cref="AdminRequest.Argument"/> of a job on entries.</summary>
-/// <param name="Text">A prefix, a name, the <see cref="ShownKey.Id"/> of a key, or a tag.</param>
+/// <param name="Text">A prefix, a pattern, a name, the <see cref="ShownKey.Id"/> of a key, or a tag.</param>
 /// <param name="Cache">For a tag, the service key of its HybridCache.</param>
 /// <param name="Caller">For a removal, the user and the machine, as the sender states them.</param>
 internal sealed record EntryJob(string Text, string? Cache = null, string? Caller = null);
@@ -21,6 +21,7 @@ internal sealed class EntryJobs(NodeEntrance node, TimeProvider time)
     private static readonly TimeSpan SearchInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly ClusterSearch _search = new(node, time);
+    private readonly KeyListing _listing = new(node, time);
     private readonly EntryInspector _inspector = new(node);
 
     public async Task<AdminReply> AnswerAsync(AdminRequest request)
@@ -31,6 +32,7 @@ internal sealed class EntryJobs(NodeEntrance node, TimeProvider time)
             {
                 AdminRequest.SearchKeys => Reply(await SearchAsync(Parse(request).Text).ConfigureAwait(false)),
                 AdminRequest.FindKeys => Reply(await FindAsync(Parse(request).Text).ConfigureAwait(false)),
+                AdminRequest.ListKeys => await ListAsync(Parse(request), request.Position).ConfigureAwait(false),
                 AdminRequest.ReadEntry => await ReadAsync(Parse(request)).ConfigureAwait(false),
                 AdminRequest.RemoveEntry => await RemoveAsync(Parse(request)).ConfigureAwait(false),
                 AdminRequest.RemoveTag => await RemoveTagAsync(Parse(request)).ConfigureAwait(false),
@@ -86,6 +88,12 @@ internal sealed class EntryJobs(NodeEntrance node, TimeProvider time)
         return new([.. keys.Union(pages.Keys)], pages.HasMore, [.. found.Unfinished.Union(pages.Unfinished)]);
     }
 
+    private async Task<AdminReply> ListAsync(EntryJob job, long position)
+    {
+        var part = await _listing.ListAsync(new KeyPattern(job.Text), position).ConfigureAwait(false);
+        return new("", JsonSerializer.SerializeToUtf8Bytes(part, EntryJobJson.Default.ListedKeys));
+    }
+
     private async Task<AdminReply> ReadAsync(EntryJob job)
     {
         var entry = await _inspector.LookUpAsync(ShownKey.KeyOfId(job.Text), FoundEntry.TextBytes).ConfigureAwait(false);
@@ -105,5 +113,6 @@ internal sealed class EntryJobs(NodeEntrance node, TimeProvider time)
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web, DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
 [JsonSerializable(typeof(EntryJob))]
 [JsonSerializable(typeof(SearchResult))]
+[JsonSerializable(typeof(ListedKeys))]
 [JsonSerializable(typeof(FoundEntry))]
 internal sealed partial class EntryJobJson : JsonSerializerContext;

@@ -21,7 +21,7 @@ internal sealed record ShownKey(string Name, string Kind, string? Scope, string?
     public static ShownKey Of(ReadOnlySpan<byte> key, bool isCut = false)
     {
         var name = new KeyName(key);
-        var text = TextOf(name.Name) + (isCut ? "…" : "");
+        var text = TextOf(name.Address is { } address ? Encoding.UTF8.GetBytes(address.ToString()) : name.Name) + (isCut ? "…" : "");
         return new ShownKey(
             name.Kind == KeyKind.OutputCache ? text.Replace(PageKeySeparator, " ", StringComparison.Ordinal) : text,
             name.Kind.ToString(),

@@ -158,6 +158,23 @@ public sealed class DistCacheAdmin : IDisposable
         return _entries.SearchAsync(AdminRequest.SearchKeys, prefix, cancellationToken);
     }
 
+    /// <summary>
+    /// Lists the keys that match a pattern, or begin with its text. Unlike a search, it can scan all entries of all servers.
+    /// </summary>
+    /// <param name="pattern">
+    /// A pattern as in Redis, with <c>*</c>, <c>?</c> and <c>[a-z]</c>, for keys as the application knows them and for addresses of pages.
+    /// </param>
+    /// <param name="limit">The most keys to return, at least 1. If more keys match, any of them are returned.</param>
+    /// <param name="cancellationToken">Ends the listing.</param>
+    /// <exception cref="ArgumentException">The pattern is longer than a key can be, or the limit is less than 1.</exception>
+    /// <exception cref="DistCacheUnavailableException">No server of release 0.5 or later was found.</exception>
+    public Task<KeySearchReport> ListKeysAsync(string pattern, int limit, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(pattern);
+        ArgumentOutOfRangeException.ThrowIfLessThan(limit, 1);
+        return new KeyCollector(_link, _entries, pattern, limit, cancellationToken).CollectAsync();
+    }
+
     /// <summary>Lists the keys that have exactly this name. Several caches can use one name, and a path can have several pages.</summary>
     /// <param name="name">A key as the application knows it, or the path of a page.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>

@@ -8,13 +8,13 @@ public sealed class KeySearchReport
     internal KeySearchReport(SearchResult result) =>
         (Keys, HasMore, UnfinishedServers) = ([.. result.Keys.Select(static key => new KeyReport(key))], result.HasMore, result.Unfinished);
 
-    /// <summary>At most 50 keys, in the order of their names.</summary>
+    /// <summary>The keys in the order of their names. A search returns at most 50.</summary>
     public IReadOnlyList<KeyReport> Keys { get; }
 
     /// <summary>More keys match.</summary>
     public bool HasMore { get; }
 
-    /// <summary>The servers that did not answer, or did not get through their entries within a second. Keys may then be missing.</summary>
+    /// <summary>The servers that did not answer, or did not get through their entries. Keys may then be missing.</summary>
     public IReadOnlyList<string> UnfinishedServers { get; }
 }
 
@@ -26,7 +26,7 @@ public sealed class KeyReport
     /// <summary>Identifies the entry for a look-up or a removal. It is the whole stored key in Base64url.</summary>
     public string Id { get; }
 
-    /// <summary>The key as the application knows it. Bytes that are no text appear as <c>\xNN</c>.</summary>
+    /// <summary>The key as the application knows it, or the address of a page. Bytes that are no text appear as <c>\xNN</c>.</summary>
     public string Name { get; }
 
     /// <summary>"Plain", "HybridCache", "Source", "OutputCache" or "Lock". A later release may add kinds.</summary>

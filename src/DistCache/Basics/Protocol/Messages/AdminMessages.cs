@@ -3,7 +3,7 @@ namespace DistCache.Protocol;
 /// <summary>Asks a member to do one of an operator's jobs. The sender need not be a member.</summary>
 /// <param name="Job">One of the constants below. It is text, so that a later release can add jobs.</param>
 /// <param name="Subject">The id of a backup or the name of a member, if the job needs one.</param>
-/// <param name="Position">Where <see cref="ReadSnapshot"/> continues.</param>
+/// <param name="Position">Where <see cref="ReadSnapshot"/> or <see cref="ListKeys"/> continues.</param>
 internal sealed record AdminRequest(string Job, string Subject = "", long Position = 0) : PeerRequest
 {
     /// <summary>The result is JSON with the member's health and settings.</summary>
@@ -30,6 +30,9 @@ internal sealed record AdminRequest(string Job, string Subject = "", long Positi
     /// <summary>The result is JSON with the keys that have exactly a name.</summary>
     public const string FindKeys = "find-keys";
 
+    /// <summary>The result is JSON with a part of the receiver's own keys that match a pattern.</summary>
+    public const string ListKeys = "list-keys";
+
     /// <summary>The result is JSON with the owners, the expiration and the value of an entry.</summary>
     public const string ReadEntry = "read-entry";
 
@@ -47,7 +50,7 @@ internal sealed record AdminRequest(string Job, string Subject = "", long Positi
     /// <summary>JSON for the jobs on entries, whose keys are too long for the subject. Release 0.4 ignores it.</summary>
     public ReadOnlyMemory<byte> Argument { get; init; }
 
-    public override PeerChannel Channel => Job == ReadSnapshot ? PeerChannel.Bulk : PeerChannel.Data;
+    public override PeerChannel Channel => Job is ReadSnapshot or ListKeys ? PeerChannel.Bulk : PeerChannel.Data;
 }
 
 /// <summary>The reply to an <see cref="AdminRequest"/>.</summary>

@@ -60,23 +60,30 @@ internal readonly ref struct KeyName
     /// <summary>The key as the application knows it.</summary>
     public ReadOnlySpan<byte> Name { get; }
 
-    /// <summary>Whether the name, the whole key, <c>SCOPE:NAME</c> or the path of a page begins with the prefix.</summary>
+    /// <summary>Null for a key that is not that of a page.</summary>
+    public PageAddress? Address => Kind == KeyKind.OutputCache ? PageAddress.Parse(Encoding.UTF8.GetString(Name)) : null;
+
+    /// <summary><c>SCOPE:NAME</c>, or the name if there is no scope.</summary>
+    public ReadOnlySpan<byte> ScopedName => Scope.IsEmpty ? Name : _key[^(Scope.Length + 1 + Name.Length)..];
+
+    /// <summary>Whether the name, the whole key, <c>SCOPE:NAME</c> or the address of a page begins with the prefix.</summary>
     public bool Matches(ReadOnlySpan<byte> prefix) =>
         Kind != KeyKind.Internal
         && (
             Name.StartsWith(prefix)
             || _key.StartsWith(prefix)
-            || (!Scope.IsEmpty && _key[^(Scope.Length + 1 + Name.Length)..].StartsWith(prefix))
-            || (Kind == KeyKind.OutputCache && HasPath(prefix))
+            || ScopedName.StartsWith(prefix)
+            || (Kind == KeyKind.OutputCache && (HasPath(prefix) || HasAddress(prefix)))
         );
 
-    /// <summary>Whether the name, the whole key, <c>SCOPE:NAME</c> or the path of a page is exactly this text.</summary>
+    /// <summary>Whether the name, the whole key, <c>SCOPE:NAME</c> or the address of a page is exactly this text.</summary>
     public bool Is(ReadOnlySpan<byte> text) =>
         Kind != KeyKind.Internal
         && (
             Name.SequenceEqual(text)
             || _key.SequenceEqual(text)
-            || (!Scope.IsEmpty && _key[^(Scope.Length + 1 + Name.Length)..].SequenceEqual(text))
+            || ScopedName.SequenceEqual(text)
+            || Address?.Names.Contains(Encoding.UTF8.GetString(text)) == true
             || (
                 Kind == KeyKind.OutputCache
                 && HasPath(text)
@@ -89,6 +96,12 @@ internal readonly ref struct KeyName
         Name.IndexOf((byte)'/') is >= 0 and var start
         && Name.Length - start >= prefix.Length
         && EqualsIgnoreCase(Name.Slice(start, prefix.Length), prefix);
+
+    /// <summary>Parsing each key would slow a search down, and a mere path needs no parsing.</summary>
+    private bool HasAddress(ReadOnlySpan<byte> prefix) =>
+        (prefix.StartsWith("http"u8) || (prefix is [(byte)'/', ..] && prefix.ContainsAny("? "u8)))
+        && Encoding.UTF8.GetString(prefix) is var text
+        && Address?.Names.Any(name => name.StartsWith(text, StringComparison.OrdinalIgnoreCase)) == true;
 
     private static bool EqualsIgnoreCase(ReadOnlySpan<byte> left, ReadOnlySpan<byte> right) =>
         Ascii.IsValid(right)

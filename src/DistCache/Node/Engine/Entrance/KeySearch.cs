@@ -55,14 +55,15 @@ internal sealed class KeySearch
     /// <summary>Whether this is the key of a sign-in, or of a session that express-session keeps through the Redis port.</summary>
     public static bool HasSecretPrefix(ReadOnlySpan<byte> key) => KeySpaces.SignIn.Contains(key) || key.StartsWith("sess:"u8);
 
-    private static int Compare(ReadOnlySpan<byte> left, ReadOnlySpan<byte> right) =>
-        new KeyName(left).Name.SequenceCompareTo(new KeyName(right).Name) is not 0 and var order ? order : left.SequenceCompareTo(right);
-
-    private static bool IsSession(ReadOnlySpan<byte> key, ScannedValue value)
+    /// <summary>Whether the entry has the key and the format of an ASP.NET Core session.</summary>
+    public static bool IsSession(ReadOnlySpan<byte> key, ScannedValue value)
     {
         Span<byte> head = stackalloc byte[GuidKeys.SessionHeadBytes];
         return GuidKeys.ShapeOf(key) != KeyShape.Ordinary && value.TryCopyStartTo(head) && GuidKeys.HasSessionFormat(head);
     }
+
+    private static int Compare(ReadOnlySpan<byte> left, ReadOnlySpan<byte> right) =>
+        new KeyName(left).Name.SequenceCompareTo(new KeyName(right).Name) is not 0 and var order ? order : left.SequenceCompareTo(right);
 
     private void Visit(ReadOnlySpan<byte> key, EntryVersion version, ScannedValue value)
     {

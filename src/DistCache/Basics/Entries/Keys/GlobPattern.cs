@@ -1,4 +1,4 @@
-namespace DistCache.Redis.Values;
+namespace DistCache.Entries;
 
 /// <summary>
 /// A pattern of keys as in Redis: <c>*</c>, <c>?</c>, <c>[abc]</c>, <c>[^a]</c>, <c>[a-z]</c>, and a backslash before a literal character.
