@@ -61,7 +61,7 @@ internal sealed class LateRelease(NodeContext context, RunningWrites runningWrit
     {
         var startedAt = context.Time.GetTimestamp();
         var owners = routing.SlotMap.Owners(Slot.Of(release.Key.Span)).ToArray().Select(index => routing[index].Name).ToList();
-        var members = routing.OtherServers.OrderBy(member => (uint)owners.IndexOf(member.Name)).ToList();
+        var members = routing.OtherServers.OrderBy(OwnersFirst).ToList();
         while (members.Count > 0 && Left() > TimeSpan.Zero)
         {
             foreach (var member in members.ToArray().TakeWhile(_ => Left() > TimeSpan.Zero))
@@ -83,6 +83,8 @@ internal sealed class LateRelease(NodeContext context, RunningWrites runningWrit
         }
 
         return new ChangeReply(ChangeOutcome.Refused, routing.SlotMap.Hash);
+
+        int OwnersFirst(Member member) => owners.IndexOf(member.Name) is >= 0 and var rank ? rank : owners.Count;
 
         TimeSpan Left() => context.Replication.Timeouts.LateRelease - context.Time.GetElapsedTime(startedAt);
     }

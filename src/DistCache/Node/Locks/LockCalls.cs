@@ -40,6 +40,12 @@ internal readonly record struct LockCall(byte[] Key, TimeSpan Lease, long BeganA
 /// <param name="Id">The <see cref="LockId"/> of the holder.</param>
 internal readonly record struct StoredLock(EntryVersion Version, ReadOnlyMemory<byte> Id);
 
+/// <summary>The entry of a lock as its holder knows it.</summary>
+/// <param name="Acquire">The request that names the holder, with the lease that it has last asked for.</param>
+/// <param name="Version">The last known version.</param>
+/// <param name="IsVersionInDoubt">The outcome of an extension is unknown, so the owners may have a later version.</param>
+internal readonly record struct HeldEntry(CompareAndSetRequest Acquire, EntryVersion Version, bool IsVersionInDoubt = false);
+
 /// <summary>Acquires, extends and releases the locks of one <see cref="IDistCache"/>, and records these operations.</summary>
 /// <param name="context">What the classes of the node share.</param>
 /// <param name="locks">Sends the requests.</param>
@@ -67,8 +73,7 @@ internal sealed class LockCalls(
     /// <summary>See <see cref="IDistCache.TryLockAsync"/>. The arguments are checked.</summary>
     public async ValueTask<CacheLock?> TryLockAsync(byte[] key, TimeSpan lease, TimeSpan waitAtMost, CancellationToken cancellationToken)
     {
-        // A decorator may take locks of its own during the marked call. They hardly have the same lease.
-        var renewing = RenewingCall.Options is { } options && options.Lease == lease ? options : null;
+        var renewing = RenewingCall.Recognize(lease);
         var call = new LockCall(key, lease, _time.GetTimestamp(), waitAtMost) { IsRenewing = renewing is not null };
         await waitForStart(cancellationToken).ConfigureAwait(false);
         if (
@@ -117,17 +122,15 @@ internal sealed class LockCalls(
     }
 
     /// <summary>Releases a lock. A failed release is retried in the background. At the latest, the lock ends with its lease.</summary>
-    /// <param name="acquire">The holder.</param>
-    /// <param name="version">The last known version of the lock.</param>
-    /// <param name="isVersionInDoubt">The outcome of an extension is unknown.</param>
+    /// <param name="entry">The entry to remove.</param>
     /// <param name="claim">What the witnesses have recorded; null if they were not asked.</param>
     /// <returns>False if the node has stopped and the lock could not be released, so that it lasts until its lease ends.</returns>
-    public async ValueTask<bool> ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt, LockClaim? claim)
+    public async ValueTask<bool> ReleaseAsync(HeldEntry entry, LockClaim? claim)
     {
         var late = locks.LateRelease;
         if (!late.IsNeeded)
         {
-            var isAnswered = await TryReleaseAsync(acquire, version, isVersionInDoubt, claim).ConfigureAwait(false);
+            var isAnswered = await TryReleaseAsync(entry, claim).ConfigureAwait(false);
 
             // A failed release is retried in the background, unless the node has stopped meanwhile.
             if (isAnswered || !late.IsNeeded)
@@ -136,6 +139,7 @@ internal sealed class LockCalls(
             }
         }
 
+        var (acquire, version, _) = entry;
         var release = LockCoordinator.ReleaseOf(acquire, version);
         var reply = await ObserveAsync(Operation.Unlock, acquire.Key, () => late.ReleaseAsync(release, claim)).ConfigureAwait(false);
         await _time.Yield();
@@ -378,13 +382,13 @@ internal sealed class LockCalls(
 
     private static bool IsAnswer(ChangeReply reply) => reply.Outcome is ChangeOutcome.Changed or ChangeOutcome.NotExpected;
 
-    private async Task<bool> TryReleaseAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt, LockClaim? claim)
+    private async Task<bool> TryReleaseAsync(HeldEntry entry, LockClaim? claim)
     {
         try
         {
             // The witnesses come first, because the release wakes the next holder, who needs their consent.
             var withdrawal = claim is { } held ? locks.Quorum.WithdrawAsync(held) : Task.CompletedTask;
-            var removal = TryRemoveEntryAsync(acquire, version, isVersionInDoubt);
+            var removal = TryRemoveEntryAsync(entry);
             var release = Task.WhenAll(withdrawal, removal);
             var hasWaited = !release.IsCompleted;
             await release.ConfigureAwait(false);
@@ -402,8 +406,9 @@ internal sealed class LockCalls(
         }
     }
 
-    private async Task<bool> TryRemoveEntryAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt)
+    private async Task<bool> TryRemoveEntryAsync(HeldEntry entry)
     {
+        var (acquire, version, isVersionInDoubt) = entry;
         var reply = await ObserveAsync(Operation.Unlock, acquire.Key, () => locks.Coordinator.ReleaseAsync(acquire, version))
             .ConfigureAwait(false);
         if (

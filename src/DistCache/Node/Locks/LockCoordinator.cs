@@ -36,9 +36,9 @@ internal sealed class LockCoordinator(NodeContext context, ChangeCoordinator cha
     public CompareAndSetRequest NewAcquire(byte[] key, TimeSpan lease, LockWaiters.Waiter? waiter) =>
         NewAcquire(key, lease) with
         {
-            Ticket = waiter?.Ticket ?? ulong.MaxValue,
+            Ticket = waiter?.Ticket ?? LockWaiters.LastTicket,
             Waits = waiter is not null,
-            NextTicket = waiter?.NextTicket ?? 0,
+            NextTicket = waiter?.NextTicket ?? LockWaiters.NoTicket,
         };
 
     /// <summary>The same holder with another lease.</summary>

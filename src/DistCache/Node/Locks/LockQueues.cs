@@ -36,7 +36,8 @@ internal sealed class LockQueues(NodeContext context, LockWaiters ownWaiters) : 
     /// <summary>
     /// Whether a request acquires a lock in turn or releases one. A node of release 0.2 has no ticket, and skips the queue.
     /// </summary>
-    public bool Concerns(CompareAndSetRequest request) => request.Ticket != 0 || request is { Remove: true, LockId.IsEmpty: false };
+    public bool Concerns(CompareAndSetRequest request) =>
+        request.Ticket != LockWaiters.NoTicket || request is { Remove: true, LockId.IsEmpty: false };
 
     public Task<ChangeReply> LeadAsync(NodeName from, CompareAndSetRequest request, Func<Task<ChangeReply>> run)
     {
@@ -167,7 +168,7 @@ internal sealed class LockQueues(NodeContext context, LockWaiters ownWaiters) : 
             {
                 place.Queue.FailedAt = HeldFor(place.Queue) is null ? context.Time.GetTimestamp() : null;
             }
-            else if (nextTicket == 0)
+            else if (nextTicket == LockWaiters.NoTicket)
             {
                 place.Queue.Places.Remove(place);
             }
@@ -215,7 +216,7 @@ internal sealed class LockQueues(NodeContext context, LockWaiters ownWaiters) : 
                 return;
             }
 
-            before = queue.Places.Min(place => place == first ? ulong.MaxValue : place.Ticket);
+            before = queue.Places.Min(place => place == first ? LockWaiters.LastTicket : place.Ticket);
             queue.WakeUp = new TaskCompletionSource();
         }
 
@@ -263,7 +264,7 @@ internal sealed class LockQueues(NodeContext context, LockWaiters ownWaiters) : 
 
     private async Task WakeAsync(Place place, ulong before)
     {
-        ulong ticket = 0;
+        var ticket = LockWaiters.NoTicket;
         try
         {
             ticket = await SendTurnAsync(place.Node, new LockTurnRequest(place.Queue.Key, before)).ConfigureAwait(false);
@@ -274,14 +275,14 @@ internal sealed class LockQueues(NodeContext context, LockWaiters ownWaiters) : 
         }
     }
 
-    /// <summary>Returns the ticket of the node's first waiter; 0 if it has none, or does not answer.</summary>
+    /// <summary>Returns the ticket of the node's first waiter; <c>NoTicket</c> if it has none, or does not answer.</summary>
     private async ValueTask<ulong> SendTurnAsync(NodeName node, LockTurnRequest request)
     {
         var routing = context.Routing.Current;
         var member = routing.View.Find(node);
         if (member is null || !context.PeerClient.IsReachable(member, routing))
         {
-            return 0;
+            return LockWaiters.NoTicket;
         }
 
         var reply = routing.IsSelf(member)
@@ -289,7 +290,7 @@ internal sealed class LockQueues(NodeContext context, LockWaiters ownWaiters) : 
             : await context
                 .PeerClient.SendAsync(member, request, routing, _timeouts.ReplicaReply, CancellationToken.None)
                 .ConfigureAwait(false);
-        return (reply as LockTurnReply)?.Ticket ?? 0;
+        return (reply as LockTurnReply)?.Ticket ?? LockWaiters.NoTicket;
     }
 
     private void EndWakeUp(Place place, ulong ticket, ulong before)
@@ -299,7 +300,7 @@ internal sealed class LockQueues(NodeContext context, LockWaiters ownWaiters) : 
         lock (_lock)
         {
             (wakeUp, queue.WakeUp) = (queue.WakeUp!, null);
-            if (ticket == 0)
+            if (ticket == LockWaiters.NoTicket)
             {
                 queue.Places.Remove(place);
             }

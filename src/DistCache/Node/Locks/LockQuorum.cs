@@ -31,33 +31,6 @@ internal enum Confirmation
     TooEarly,
 }
 
-/// <summary>One attempt to become the confirmed holder of a lock, and its renewals.</summary>
-/// <param name="Lock">The hash of the lock's key.</param>
-/// <param name="Holder">A number that no other claim has.</param>
-/// <param name="NeedsMajority">The majority rule applied when the claim was made.</param>
-internal sealed record LockClaim(ulong Lock, ulong Holder, bool NeedsMajority)
-{
-    /// <summary>The lineage of the electorate that was asked to confirm the claim; 0 before that.</summary>
-    public ulong Lineage { get; set; }
-
-    /// <summary>
-    /// A claim that only asks. All probes have the same holder, so none refuses another, and voters keep no record of them.
-    /// </summary>
-    public bool IsProbe => Holder == 0;
-
-    /// <summary>The holder has sent its announcement, which must be withdrawn with the claim.</summary>
-    public bool IsAnnounced { get; set; }
-
-    /// <summary>
-    /// The record by which a caller tells the voters that it has got the lock. The claim's own record cannot say that: the voters may have
-    /// accepted both rounds of a call whose replies were lost. An announcement is an ordinary record under the complement of the lock's
-    /// hash, so voters of all releases keep it and pass it on. It never decides who gets a lock.
-    /// </summary>
-    public LockClaim ToAnnouncement() => this with { Lock = ~Lock };
-
-    public static LockClaim ForProbe(ulong lockHash, bool needsMajority) => new(lockHash, Holder: 0, needsMajority);
-}
-
 /// <summary>
 /// Keeps a renewing lock from having two holders, if <c>MinimumMembers</c> is above half of the nodes. The lock's entry cannot promise
 /// that: all its owners may restart, and in a partial partition two nodes may lead it. So the holder also has its lease recorded by
@@ -145,7 +118,7 @@ internal sealed class LockQuorum(NodeContext context, LockWitness ownWitness, Ma
     public async Task<Confirmation> ProbeAsync(byte[] key)
     {
         // Witnesses do record a probe, so it must not name a real lock.
-        var claim = LockClaim.ForProbe(lockHash: 0, NeedsMajority);
+        var claim = LockClaim.ForProbe(LockClaim.NoLock, NeedsMajority);
         var result = NeedsWitnesses(claim)
             ? await AskWitnessesAsync(claim, TimeSpan.Zero, isRenewal: false).ConfigureAwait(false)
             : Confirmation.Confirmed;
@@ -177,7 +150,7 @@ internal sealed class LockQuorum(NodeContext context, LockWitness ownWitness, Ma
 
         async Task<bool> TryWithdrawAsync()
         {
-            var request = new WitnessRequest(WitnessAction.Withdraw, 0, claim.Lock, claim.Holder, 0);
+            var request = new WitnessRequest(WitnessAction.Withdraw, To: 0, claim.Lock, claim.Holder, Milliseconds: 0);
             var ofAnnouncement = claim.IsAnnounced ? majority.Votes.TryWithdrawAsync(claim.ToAnnouncement()) : Task.FromResult(true);
             var atVoters = majority.Votes.TryWithdrawAsync(claim);
             var isDone =
@@ -196,8 +169,7 @@ internal sealed class LockQuorum(NodeContext context, LockWitness ownWitness, Ma
 
     private bool NeedsWitnesses(LockClaim claim) => MinimumMembers > 1 || !claim.NeedsMajority;
 
-    private Task<Confirmation> ProbeAnnouncementAsync(ulong lockHash) =>
-        majority.Votes.ProbeAsync(LockClaim.ForProbe(lockHash, needsMajority: true).ToAnnouncement().Lock);
+    private Task<Confirmation> ProbeAnnouncementAsync(ulong lockHash) => majority.Votes.ProbeAsync(LockClaim.AnnouncementHashOf(lockHash));
 
     private async Task<Confirmation> AskWitnessesAsync(LockClaim claim, TimeSpan duration, bool isRenewal)
     {
@@ -205,7 +177,8 @@ internal sealed class LockQuorum(NodeContext context, LockWitness ownWitness, Ma
         var routing = context.Routing.Current;
         var startedAt = context.Time.GetTimestamp();
         var milliseconds = (int)Math.Ceiling(((Drift * duration) + Limit).TotalMilliseconds);
-        var request = new WitnessRequest(isRenewal ? WitnessAction.Renew : WitnessAction.Claim, 0, claim.Lock, claim.Holder, milliseconds);
+        var action = isRenewal ? WitnessAction.Renew : WitnessAction.Claim;
+        var request = new WitnessRequest(action, To: 0, claim.Lock, claim.Holder, milliseconds);
         var hasClients = HasClients;
         var votes = await AskAllAsync(routing, request, IsEnough).ConfigureAwait(false);
         return context.Time.GetElapsedTime(startedAt) > Limit ? Confirmation.TooFewAnswers

@@ -25,6 +25,12 @@ internal enum FailureReach
 /// </summary>
 internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random random)
 {
+    /// <summary>Says in a message that there is no waiter.</summary>
+    public const ulong NoTicket = 0;
+
+    /// <summary>The ticket behind all waiters. A caller that does not wait sends it, and so overtakes nobody.</summary>
+    public const ulong LastTicket = ulong.MaxValue;
+
     /// <summary>
     /// How often a first waiter asks although it was not woken. This keeps its place in the leader's queue, and makes up for a lost
     /// message.
@@ -68,20 +74,21 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
         {
             waiter.Cancellation.ThrowIfCancellationRequested();
             TimeSpan sleep;
-            TaskCompletionSource<bool> signal;
+            TaskCompletionSource<WakeReason> signal;
             lock (_lock)
             {
-                if (DecideLocked(waiter, out sleep) is { } mustAsk)
+                var step = DecideLocked(waiter, out sleep);
+                if (step != NextStep.Sleep)
                 {
-                    return mustAsk;
+                    return step == NextStep.AskLeader;
                 }
 
-                waiter.Signal = signal = new TaskCompletionSource<bool>();
+                waiter.Signal = signal = new TaskCompletionSource<WakeReason>();
             }
 
             // Only the leader's call continues at once. Other signals may come in chains of thousands, which must not nest.
             waiter.HasSlept = true;
-            if (!await SleepAsync(signal, sleep, waiter.Cancellation).ConfigureAwait(false))
+            if (await SleepAsync(signal, sleep, waiter.Cancellation).ConfigureAwait(false) != WakeReason.TurnFromLeader)
             {
                 await time.Yield();
             }
@@ -94,7 +101,7 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
     /// <param name="reach">Which waiters a failure ends.</param>
     public void Report(Waiter first, ChangeReply reply, FailureReach reach)
     {
-        List<TaskCompletionSource<bool>?> signals = [];
+        List<TaskCompletionSource<WakeReason>?> signals = [];
         lock (_lock)
         {
             var line = first.Line;
@@ -125,13 +132,13 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             }
         }
 
-        signals.ForEach(static signal => signal?.TrySetResult(false));
+        signals.ForEach(static signal => signal?.TrySetResult(WakeReason.Other));
     }
 
     /// <summary>Takes a caller out of its line, whether it has the lock or not.</summary>
     public void Leave(Waiter waiter, bool hasLock)
     {
-        TaskCompletionSource<bool>? next = null;
+        TaskCompletionSource<WakeReason>? next = null;
         lock (_lock)
         {
             var line = waiter.Line;
@@ -144,19 +151,19 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             else if (wasFirst)
             {
                 // The request that took the lock has told the leader of the next waiter, if there was one at that time.
-                line.MustAsk |= !(hasLock && line.IsQueued && waiter.NextTicket != 0);
+                line.MustAsk |= !(hasLock && line.IsQueued && waiter.NextTicket != NoTicket);
                 next = line.Waiters.First.Value.Signal;
             }
         }
 
-        next?.TrySetResult(false);
+        next?.TrySetResult(WakeReason.Other);
     }
 
     /// <summary>Wakes the first waiter of a lock, unless a waiter on another node is ahead of it.</summary>
     public LockTurnReply Handle(LockTurnRequest request)
     {
         Waiter? first;
-        TaskCompletionSource<bool>? signal = null;
+        TaskCompletionSource<WakeReason>? signal = null;
         lock (_lock)
         {
             // A cancelled waiter leaves its line a moment later, and would not use the turn.
@@ -168,14 +175,14 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             }
         }
 
-        signal?.TrySetResult(true);
-        return new LockTurnReply(first?.Ticket ?? 0);
+        signal?.TrySetResult(WakeReason.TurnFromLeader);
+        return new LockTurnReply(first?.Ticket ?? NoTicket);
     }
 
     /// <summary>Lets all first waiters ask again, because their locks may have a new leader, which knows nothing of them.</summary>
     public void FollowMembers()
     {
-        List<TaskCompletionSource<bool>?> signals = [];
+        List<TaskCompletionSource<WakeReason>?> signals = [];
         lock (_lock)
         {
             foreach (var line in _lines.Values)
@@ -185,44 +192,46 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             }
         }
 
-        signals.ForEach(static signal => signal?.TrySetResult(false));
+        signals.ForEach(static signal => signal?.TrySetResult(WakeReason.Other));
     }
 
     /// <summary>How much longer the caller is willing to wait.</summary>
     public TimeSpan LeftOf(Waiter waiter) => waiter.WaitAtMost - time.GetElapsedTime(waiter.BeganAt);
 
-    /// <summary>True to ask the leader, false to end the wait, null to sleep.</summary>
-    private bool? DecideLocked(Waiter waiter, out TimeSpan sleep)
+    private NextStep DecideLocked(Waiter waiter, out TimeSpan sleep)
     {
         var (line, left) = (waiter.Line, LeftOf(waiter));
         var isFirst = line.Waiters.First == waiter.Place;
         sleep = isFirst ? Shorter(left, line.Pause - time.GetElapsedTime(line.AskedAt)) : left;
         if (waiter.Failure is not null)
         {
-            return false;
+            return NextStep.EndWait;
         }
 
         // After a failure only the back-off counts. The release that follows an unknown outcome would wake this waiter at once.
         if (isFirst && ((line.MustAsk && line.Failure is null) || sleep <= TimeSpan.Zero))
         {
             line.MustAsk = false;
-            waiter.NextTicket = waiter.Place.Next?.Value.Ticket ?? 0;
-            return true;
+            waiter.NextTicket = waiter.Place.Next?.Value.Ticket ?? NoTicket;
+            return NextStep.AskLeader;
         }
 
         if (left <= TimeSpan.Zero && waiter.HasHeard)
         {
             waiter.Failure = line.Failure;
-            return false;
+            return NextStep.EndWait;
         }
 
         // However short its wait, a caller gets no "the lock is held" before the leader has said so.
         sleep = left <= TimeSpan.Zero ? LongestSleep : Shorter(sleep, LongestSleep);
-        return null;
+        return NextStep.Sleep;
     }
 
-    /// <summary>True if the leader has ended the sleep.</summary>
-    private async ValueTask<bool> SleepAsync(TaskCompletionSource<bool> signal, TimeSpan sleep, CancellationToken cancellationToken)
+    private async ValueTask<WakeReason> SleepAsync(
+        TaskCompletionSource<WakeReason> signal,
+        TimeSpan sleep,
+        CancellationToken cancellationToken
+    )
     {
         // Round up: a timer of less than a millisecond would end at once, and the caller would spin.
         using var timer = time.CreateGuardedTimer(
@@ -234,10 +243,26 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
         using var cancellation = cancellationToken.OnCancel(End, signal);
         return await signal.Task.ConfigureAwait(false);
 
-        static void End(object? signal) => ((TaskCompletionSource<bool>)signal!).TrySetResult(false);
+        static void End(object? signal) => ((TaskCompletionSource<WakeReason>)signal!).TrySetResult(WakeReason.Other);
     }
 
     private static TimeSpan Shorter(TimeSpan first, TimeSpan second) => first < second ? first : second;
+
+    private enum NextStep
+    {
+        AskLeader,
+        EndWait,
+        Sleep,
+    }
+
+    /// <summary>What has ended the sleep of a waiter.</summary>
+    internal enum WakeReason
+    {
+        /// <summary>The timer, a cancellation, or a change of the line or of the members.</summary>
+        Other,
+
+        TurnFromLeader,
+    }
 
     /// <summary>One call that waits for a lock.</summary>
     internal sealed class Waiter
@@ -257,7 +282,7 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
 
         public CancellationToken Cancellation { get; init; }
 
-        /// <summary>The ticket of the waiter behind this one at its last request; 0 if there was none.</summary>
+        /// <summary>The ticket of the waiter behind this one at its last request; <see cref="NoTicket"/> if there was none.</summary>
         public ulong NextTicket { get; set; }
 
         /// <summary>
@@ -272,7 +297,7 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
         /// <summary>The call may have continued on a thread of the node.</summary>
         public bool HasSlept { get; set; }
 
-        public TaskCompletionSource<bool>? Signal { get; set; }
+        public TaskCompletionSource<WakeReason>? Signal { get; set; }
     }
 
     /// <summary>The waiters of one lock in the order of their tickets, and the result of the last request to the leader.</summary>

@@ -10,8 +10,13 @@ internal static class RenewingCall
 {
     private static readonly AsyncLocal<StrongBox<CacheLockOptions?>?> Current = new();
 
-    /// <summary>The options of the running call; null outside of one, and for work that outlives the call that has started it.</summary>
-    public static CacheLockOptions? Options => Current.Value?.Value;
+    /// <summary>
+    /// The options of the marked call, if a call that reaches the node with this lease is that call; otherwise null. A decorator may take
+    /// locks of its own under the same mark, and may change the lock's name. So the lease tells the calls apart: the decorator's own locks
+    /// hardly have the same one. Work that outlives the marked call is never recognized.
+    /// </summary>
+    public static CacheLockOptions? Recognize(TimeSpan lease) =>
+        Current.Value?.Value is { } marked && marked.Lease == lease ? marked : null;
 
     /// <summary>Takes the lock's entry. <paramref name="waitAtMost"/> is what is left of the wait in the options.</summary>
     public static async ValueTask<CacheLock?> TryLockAsync(

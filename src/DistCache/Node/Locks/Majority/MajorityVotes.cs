@@ -83,7 +83,7 @@ internal sealed class MajorityVotes(NodeContext context, LocalVoter localVoter, 
     }
 
     /// <summary>Finds out whether the voters confirm locks now, and whether they have a record under this hash.</summary>
-    public Task<Confirmation> ProbeAsync(ulong lockHash = 0) =>
+    public Task<Confirmation> ProbeAsync(ulong lockHash = LockClaim.NoLock) =>
         ConfirmAsync(LockClaim.ForProbe(lockHash, needsMajority: true), TimeSpan.Zero, isRenewal: false);
 
     /// <summary>Tells all servers to forget the holder, since any of them may be about to get a copy of its record.</summary>

@@ -1,0 +1,38 @@
+namespace DistCache.Locks;
+
+/// <summary>One attempt to become the confirmed holder of a lock, and its renewals.</summary>
+/// <param name="Lock">The hash of the lock's key.</param>
+/// <param name="Holder">A number that no other claim has.</param>
+/// <param name="NeedsMajority">The majority rule applied when the claim was made.</param>
+internal sealed record LockClaim(ulong Lock, ulong Holder, bool NeedsMajority)
+{
+    /// <summary>Takes the place of a lock's hash in a probe that asks only whether a quorum answers.</summary>
+    public const ulong NoLock = 0;
+
+    private const ulong ProbeHolder = 0;
+
+    /// <summary>The lineage of the electorate that was asked to confirm the claim; 0 before that.</summary>
+    public ulong Lineage { get; set; }
+
+    /// <summary>
+    /// A claim that only asks. All probes have the same holder, so none refuses another, and voters keep no record of them.
+    /// </summary>
+    public bool IsProbe => Holder == ProbeHolder;
+
+    /// <summary>The holder has sent its announcement, which must be withdrawn with the claim.</summary>
+    public bool IsAnnounced { get; set; }
+
+    /// <summary>
+    /// The record by which a caller tells the voters that it has got the lock. The claim's own record cannot say that: the voters may have
+    /// accepted both rounds of a call whose replies were lost. An announcement never decides who gets a lock.
+    /// </summary>
+    public LockClaim ToAnnouncement() => this with { Lock = AnnouncementHashOf(Lock) };
+
+    /// <summary>
+    /// The hash under which the holder of a lock is announced. To a voter the complement is just another lock, so voters of all releases
+    /// keep the record and pass it on. All nodes must compute the same hash.
+    /// </summary>
+    public static ulong AnnouncementHashOf(ulong lockHash) => ~lockHash;
+
+    public static LockClaim ForProbe(ulong lockHash, bool needsMajority) => new(lockHash, ProbeHolder, needsMajority);
+}
