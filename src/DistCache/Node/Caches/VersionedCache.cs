@@ -37,9 +37,6 @@ internal sealed class VersionedCache(
     byte[]? mark = null
 ) : IDistCache, IPatchableCache
 {
-    /// <summary>How many keys of one call are in flight at once. More would not be faster, and would only wait in memory.</summary>
-    private const int ManyAtOnce = 128;
-
     private static readonly DistributedCacheEntryOptions Default = new();
 
     private readonly IEntries _entries = nodeEntries;
@@ -226,7 +223,8 @@ internal sealed class VersionedCache(
     {
         ArgumentNullException.ThrowIfNull(keys);
         var found = new ConcurrentDictionary<string, CacheItem>();
-        await ForEachAsync(keys, async key =>
+        await BulkCalls
+            .ForEachAsync(keys, async key =>
             {
                 if (await GetAsync(key, cancellationToken).ConfigureAwait(false) is { } item)
                 {
@@ -245,7 +243,7 @@ internal sealed class VersionedCache(
     {
         ArgumentNullException.ThrowIfNull(entries);
         var writer = plain.For(_observer.Use);
-        return WriteManyAsync(
+        return BulkCalls.WriteAsync(
             entries,
             static entry => entry.Key,
             entry => writer.SetAsync(FullKey(entry.Key), new ReadOnlySequence<byte>(entry.Value), options ?? Default, cancellationToken),
@@ -257,7 +255,7 @@ internal sealed class VersionedCache(
     {
         ArgumentNullException.ThrowIfNull(keys);
         var writer = plain.For(_observer.Use);
-        return WriteManyAsync(keys, static key => key, key => new ValueTask(writer.RemoveAsync(FullKey(key), cancellationToken)));
+        return BulkCalls.WriteAsync(keys, static key => key, key => new ValueTask(writer.RemoveAsync(FullKey(key), cancellationToken)));
     }
 
     public async ValueTask ClearAsync(string prefix, CancellationToken cancellationToken = default)
@@ -446,92 +444,4 @@ internal sealed class VersionedCache(
             ChangeOutcome.TooLarge => inner.TooLarge(valueLength),
             _ => ChangeFailures.Unavailable(operation, reply, data.Changes),
         };
-
-    private static async ValueTask WriteManyAsync<T>(
-        IEnumerable<T> entries,
-        Func<T, string> keyOf,
-        Func<T, ValueTask> write,
-        BackPressure? pressure = null
-    )
-    {
-        var written = new ConcurrentBag<string>();
-        try
-        {
-            await ForEachAsync(
-                    entries,
-                    async entry =>
-                    {
-                        await write(entry).ConfigureAwait(false);
-                        written.Add(keyOf(entry));
-                    },
-                    pressure
-                )
-                .ConfigureAwait(false);
-        }
-        catch (DistCacheUnavailableException exception)
-        {
-            throw new DistCacheUnavailableException(
-                $"Not all keys were written: {written.Count} were. The first failure: {exception.Message}",
-                exception
-            )
-            {
-                WrittenKeys = written,
-            };
-        }
-    }
-
-    /// <summary>
-    /// Runs an action for each item, with limited concurrency. If the cache is unavailable for an item, the other items still run, and the
-    /// exception is thrown at the end. The concurrency falls while many bytes wait for disk tiers.
-    /// </summary>
-    private static async Task ForEachAsync<T>(IEnumerable<T> items, Func<T, ValueTask> act, BackPressure? pressure = null)
-    {
-        using var source = items.GetEnumerator();
-        var gate = new Lock();
-        var (isAtEnd, wasCrowded) = (false, false);
-        Exception? failure = null;
-        while (!isAtEnd)
-        {
-            // A round ends when the tiers are crowded. The first worker takes at least one item in each round.
-            wasCrowded = false;
-            await Task.WhenAll(Enumerable.Range(0, ManyAtOnce).Select(RunAsync)).ConfigureAwait(false);
-        }
-
-        if (failure is not null)
-        {
-            throw failure;
-        }
-
-        async Task RunAsync(int worker)
-        {
-            for (var mustTake = worker == 0; TryTake(mustTake, out var item); mustTake = false)
-            {
-                try
-                {
-                    await act(item).ConfigureAwait(false);
-                }
-                catch (DistCacheUnavailableException exception)
-                {
-                    failure ??= exception;
-                }
-            }
-        }
-
-        bool TryTake(bool mustTake, out T item)
-        {
-            lock (gate)
-            {
-                wasCrowded |= pressure is { IsCrowded: true };
-                if (wasCrowded && !mustTake)
-                {
-                    item = default!;
-                    return false;
-                }
-
-                isAtEnd = !source.MoveNext();
-                item = isAtEnd ? default! : source.Current;
-                return !isAtEnd;
-            }
-        }
-    }
 }
