@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Routing;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Engine;
@@ -68,6 +69,21 @@ internal sealed class BlockingWait(TimeSpan timeout, TimeProvider time, ILogger 
             // The caller gets the exception from the task.
             return true;
         }
+    }
+
+    /// <summary>Blocks for the limit, and again for each further attempt that an overloaded cluster allows.</summary>
+    public bool WaitThroughOverload(Task operation, PeerClient peerClient, TimeSpan limit)
+    {
+        var calledAt = time.GetTimestamp();
+        for (var attemptedAt = calledAt; !Wait(operation, limit); attemptedAt = time.GetTimestamp())
+        {
+            if (!peerClient.Overload.AllowsAnotherAttempt(calledAt, attemptedAt))
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     /// <summary>Logs that a call timed out because no thread was free, at most once in <see cref="LogInterval"/>.</summary>
