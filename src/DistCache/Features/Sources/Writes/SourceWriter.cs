@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Guarding;
@@ -16,7 +15,7 @@ internal delegate Task SaveRecord(string key, ReadOnlyMemory<byte>? value, Cache
 internal delegate ValueTask ForgetValue(string key, CancellationToken cancellationToken);
 
 /// <summary>
-/// Writes to the database behind a <see cref="SourcedCache{TKey, TValue}"/>, and finishes what this node or a dead one began.
+/// Writes to the database behind a <see cref="SourcedCache{TKey, TValue}"/>. <see cref="WriteFinisher"/> does what a call leaves undone.
 /// <list type="number">
 /// <item>A write first stores a <see cref="SourceRecord"/>. The record's version is the version of the write.</item>
 /// <item>
@@ -50,19 +49,6 @@ internal sealed class SourceWriter(
     private const int MaximumRecordAttempts = 16;
 
     /// <summary>
-    /// How often a stopping node asks for a lock, in three quarters of a second. A dead holder's lock lasts longer than the host waits.
-    /// </summary>
-    private const int LockAttemptsAtStop = 5;
-
-    /// <summary>
-    /// For how many attempts, about nine minutes, a value of another shape is left to its writer. The writer may have lost track of it.
-    /// </summary>
-    private const int RetriesLeftToWriter = 60;
-
-    /// <summary>How long a caller waits for a save whose token is cancelled. A driver needs one round trip to cancel a command.</summary>
-    private static readonly TimeSpan TimeToCancel = TimeSpan.FromSeconds(1);
-
-    /// <summary>
     /// How long a write in a transaction waits for the key's lock, before it goes on without it. The holder may be waiting for a row that
     /// the transaction has locked, and the database cannot see that deadlock.
     /// </summary>
@@ -74,17 +60,17 @@ internal sealed class SourceWriter(
     /// <summary>How long a read waits for the save of a value that it cannot convert. A healthy database needs milliseconds.</summary>
     private static readonly TimeSpan LongestWaitForSave = TimeSpan.FromSeconds(1);
 
-    private readonly LogThrottle _lateSaves = new(TimeSpan.FromMinutes(1), source.Time);
+    private readonly WriteFinisher _finisher = new(source, records, isAbsent, save, forget, self, isForItsWriter);
     private readonly LogThrottle _uncachedValues = new(TimeSpan.FromMinutes(1), source.Time);
 
-    public UnfinishedWrites Unfinished => LazyInitializer.EnsureInitialized(ref field, () => new UnfinishedWrites(source, TryFinishAsync));
+    public UnfinishedWrites Unfinished => _finisher.Unfinished;
 
-    public OpenWrites Open => LazyInitializer.EnsureInitialized(ref field, () => new OpenWrites(records, Unfinished, self));
+    public OpenWrites Open => _finisher.Open;
+
+    public WritesInDoubt InDoubt => _finisher.InDoubt;
 
     /// <summary>The number of keys that wait for the database on this node.</summary>
     public int Count => Unfinished.Count;
-
-    public WritesInDoubt InDoubt { get; } = new(forget, source.Options.SaveTimeout, source.Time);
 
     /// <summary>
     /// Keeps looking for the record of a write-behind that threw. A leader that was cut off may have stored the record, and brings it back
@@ -303,7 +289,9 @@ internal sealed class SourceWriter(
         {
             // Use a higher version than that of a pending value, which a stopping node may be saving at the same time.
             var above = isPending ? new CacheVersion(version.Value.Next()) : version;
-            await SaveAsync(key, token => write(above, token), held, hasCaller: true, cancellationToken).ConfigureAwait(false);
+            await _finisher
+                .Saves.RunAsync(key, token => write(above, token), held, hasCaller: true, cancellationToken)
+                .ConfigureAwait(false);
             return (version, isPending);
         }
         catch (Exception)
@@ -384,171 +372,5 @@ internal sealed class SourceWriter(
             $"The write to \"{source.Name}\" was rejected: other writes of the same key came between all {MaximumRecordAttempts} "
                 + $"attempts. Nothing was written."
         );
-    }
-
-    /// <summary>Finishes the recorded write. Returns false if another node holds the lock, or if there is a newer record by now.</summary>
-    private async Task<bool> TryFinishAsync(string key, Finish finish)
-    {
-        if (Open.IsOpen(key))
-        {
-            return true;
-        }
-
-        if (finish.MustForget)
-        {
-            // Forget the key at once, because the lock may be held for long. It is forgotten again under the lock, because the holder may
-            // cache an older value.
-            await forget(key, CancellationToken.None).ConfigureAwait(false);
-        }
-
-        var held = await records.TryLockAsync(key, source.Options.SaveTimeout).ConfigureAwait(false);
-        if (held is null)
-        {
-            if (!Unfinished.IsStopping)
-            {
-                return false;
-            }
-
-            finish.LocksMissed++;
-
-            // If the holder is alive after all, the versions order the two saves.
-            return finish.LocksMissed >= LockAttemptsAtStop && await TrySaveAsync(key, finish, held: null).ConfigureAwait(false);
-        }
-
-        await using (held.ConfigureAwait(false))
-        {
-            finish.LocksMissed = 0;
-            return await TrySaveAsync(key, finish, held).ConfigureAwait(false);
-        }
-    }
-
-    private async Task<bool> TrySaveAsync(string key, Finish finish, CacheLock? held)
-    {
-        if (await records.GetForChangeAsync(key).ConfigureAwait(false) is not { } item)
-        {
-            if (finish.MustForget)
-            {
-                await forget(key, CancellationToken.None).ConfigureAwait(false);
-                finish.MustForget = false;
-            }
-
-            // A cancelled write of this node may still be in flight. Unlike the read above, this check waits for it.
-            return await isAbsent(key).ConfigureAwait(false);
-        }
-
-        var record = SourceRecord.Read(item.Value);
-        if (held is null && record.Task == SourceTask.Forget)
-        {
-            // The holder may still be writing through, and needs the record if it dies.
-            return false;
-        }
-
-        if (record.Task == SourceTask.Save && record.Writer != self() && finish.Retries < RetriesLeftToWriter && isForItsWriter(record))
-        {
-            // The writer keeps trying too, and needs no conversion.
-            return false;
-        }
-
-        finish.Attempts = item.Version == finish.Version ? finish.Attempts + 1 : 1;
-        finish.Version = item.Version;
-        var isGivenUp = false;
-        try
-        {
-            if (record.Task != SourceTask.Forget)
-            {
-                var value = record.Task == SourceTask.Save ? record.Value : default(ReadOnlyMemory<byte>?);
-                await SaveAsync(key, token => save(key, value, item.Version, token), held, hasCaller: false, CancellationToken.None)
-                    .ConfigureAwait(false);
-            }
-        }
-        catch (Exception exception) when (IsGivenUp(key, finish.Attempts, exception))
-        {
-            isGivenUp = true;
-        }
-
-        var openKey = OpenWrites.KeyOf(record);
-        if (openKey is not null && record.Writer != self())
-        {
-            // The writer has gone before its write ended, and the database may still commit that.
-            InDoubt.Add(openKey);
-        }
-
-        await forget(openKey ?? key, CancellationToken.None).ConfigureAwait(false);
-        finish.MustForget = false;
-        var isRemoved = await records.TryRemoveAsync(key, item.Version).ConfigureAwait(false);
-        if (isGivenUp)
-        {
-            // Until now a read could find the value in the record. And the last attempt may still commit.
-            InDoubt.Add(key);
-            await forget(key, CancellationToken.None).ConfigureAwait(false);
-        }
-
-        finish.IsOvertaken = !isRemoved;
-        return isRemoved;
-    }
-
-    private async Task SaveAsync(
-        string key,
-        Func<CancellationToken, Task> write,
-        CacheLock? held,
-        bool hasCaller,
-        CancellationToken cancellationToken
-    )
-    {
-        using var unlocked = held is null ? new TimeLimit(source.Options.SaveTimeout, source.Time) : null;
-        var timeout = held?.Lost ?? unlocked!.Token;
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(timeout, cancellationToken);
-        var saving = write(end.Token);
-        try
-        {
-            // Stop waiting on cancellation, so that a save that ignores its token does not block other writers.
-            await saving.WaitAsync(end.Token).ConfigureAwait(false);
-        }
-        catch (OperationCanceledException) when (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
-        {
-            throw new TimeoutException(
-                $"The database of \"{source.Name}\" has not answered within {source.Options.SaveTimeout} (SaveTimeout). "
-                    + $"Whether it has the value is unknown."
-            );
-        }
-        finally
-        {
-            if (hasCaller && !saving.IsCompleted)
-            {
-                // The save has the caller's own object, which the caller may change as soon as its call has ended.
-                await saving
-                    .WaitAsync(TimeToCancel, source.Time, CancellationToken.None)
-                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                if (!saving.IsCompleted && _lateSaves.TryPass())
-                {
-                    Log.SaveOutlivesItsCall(source.Logger, source.Name);
-                }
-            }
-
-            // Without a caller the record stays, and reads find its value until a later attempt has saved it.
-            var ended = hasCaller ? InDoubt.AddIfFailsAsync(key, saving) : saving;
-            if (!ended.IsCompleted)
-            {
-                // The save may still commit, after a read has brought the old row back into the cache.
-                await Open.BeginAsync(key, ended, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
-        }
-    }
-
-    [SuppressMessage(
-        "Design",
-        "CA1031:Do not catch general exception types",
-        Justification = "It is the application's code; without an answer from it the value is kept."
-    )]
-    private bool IsGivenUp(string key, int attempt, Exception exception)
-    {
-        try
-        {
-            return source.Options.GiveUp?.Invoke(new SourceFailure(source.Name, key, attempt, exception)) == true;
-        }
-        catch (Exception)
-        {
-            return false;
-        }
     }
 }
