@@ -41,11 +41,17 @@ internal sealed class Swim
             IsClient = settings.IsClient,
             Rules = settings.Rules,
         };
-        _memberTable = new MemberTable(self, _timing, _health, _actions, random, now.Elapsed);
+        _memberTable = new MemberTable(self, _timing, _actions, random, now.Elapsed);
         _messageBuilder = new GossipMessageBuilder(_memberTable, _timing);
         _prober = new Prober(_memberTable, _messageBuilder, _timing, _health, _actions, random);
         _nameConflicts = new NameConflictDetector(_memberTable, _timing, _actions, settings.IsNamedByAddress);
-        _merger = new RecordMerger(_memberTable, _messageBuilder, _nameConflicts, _actions);
+        _merger = new RecordMerger(
+            _memberTable,
+            new MergeRules(_memberTable, _health, _actions),
+            _messageBuilder,
+            _nameConflicts,
+            _actions
+        );
         _seedSelector = new SeedSelector(_memberTable, random);
         _nextProbe = now.Elapsed + random.NextInt64(_timing.ProbeInterval);
         _nextGossip = now.Elapsed + random.NextInt64(_timing.GossipInterval);

@@ -7,6 +7,7 @@ namespace DistCache.Membership;
 /// </summary>
 internal sealed class RecordMerger(
     MemberTable memberTable,
+    MergeRules mergeRules,
     GossipMessageBuilder messageBuilder,
     NameConflictDetector nameConflicts,
     SwimActions actions
@@ -118,7 +119,7 @@ internal sealed class RecordMerger(
     /// True if the record reports this node as dead, although its sender merged this node's newer record before it replied.
     /// </summary>
     private static bool IsDeadBefore(MemberRecord record, MemberRecord told) =>
-        record.State == MemberState.Dead && record.Identity.Name == told.Identity.Name && MemberTable.CompareIncarnations(record, told) < 0;
+        record.State == MemberState.Dead && record.Identity.Name == told.Identity.Name && MergeRules.CompareIncarnations(record, told) < 0;
 
     /// <summary>
     /// Always merges what a member reports about itself and about this node. Its records of other members count only if this node considers
@@ -137,14 +138,14 @@ internal sealed class RecordMerger(
 
         foreach (var record in records.Where(record => IsOfEither(record, from)))
         {
-            memberTable.Apply(record, from.Name, now);
+            mergeRules.Apply(record, from.Name, now);
         }
 
         if (memberTable.Find(from.Name)?.State is not (MemberState.Dead or MemberState.Left))
         {
             foreach (var record in records.Where(record => !IsOfEither(record, from)))
             {
-                memberTable.Apply(record, from.Name, now);
+                mergeRules.Apply(record, from.Name, now);
             }
         }
 

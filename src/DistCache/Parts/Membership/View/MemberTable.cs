@@ -3,13 +3,12 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>
-/// The members that this node knows, including itself, and the rules for merging records: the higher incarnation wins, then the higher
-/// refutation, then the later state. Each update is gossiped.
+/// The members that this node knows, including itself. Each update is gossiped. <see cref="MergeRules"/> decides on the updates
+/// that other nodes report.
 /// </summary>
 internal sealed class MemberTable
 {
     private readonly SwimTiming _timing;
-    private readonly LocalHealthMultiplier _health;
     private readonly SwimActions _actions;
     private readonly Random _random;
     private readonly Dictionary<NodeName, MemberEntry> _entries = [];
@@ -17,11 +16,10 @@ internal sealed class MemberTable
     /// <summary>The number of other members in the state Alive. Cached, because it is read far more often than it changes.</summary>
     private int _aliveOthers;
 
-    public MemberTable(MemberRecord self, SwimTiming timing, LocalHealthMultiplier health, SwimActions actions, Random random, long now)
+    public MemberTable(MemberRecord self, SwimTiming timing, SwimActions actions, Random random, long now)
     {
         _timing = timing;
         Settling = new MembershipDebouncer(Servers, timing);
-        _health = health;
         _actions = actions;
         _random = random;
         Reachability = new Reachability(this, timing, actions);
@@ -58,51 +56,6 @@ internal sealed class MemberTable
 
     /// <summary>The record as this node sends it to others.</summary>
     public MemberRecord Tell(MemberEntry entry, long now) => Settling.Tell(WithAccuser(entry), entry, now);
-
-    /// <summary>Merges a record that <paramref name="source"/> sent.</summary>
-    public void Apply(MemberRecord record, NodeName source, SwimTime now)
-    {
-        if (MemberRecordValidator.Validate(record, now) is { } rejection)
-        {
-            _actions.Rejections.Add(rejection);
-            return;
-        }
-
-        if (record.Identity.Name == Self.Name)
-        {
-            ApplyToSelf(record, now);
-            return;
-        }
-
-        var entry = Find(record.Identity.Name);
-        if (entry is null)
-        {
-            AddMember(record, source, now);
-            return;
-        }
-
-        record = MergeRoleAndRules(entry, record, now.Elapsed);
-        if (Settling.MergeQuarantine(entry, record.UnsettledMilliseconds, now.Elapsed))
-        {
-            Spread(entry);
-        }
-
-        switch (CompareIncarnations(record, entry.Record))
-        {
-            case > 0 when Reachability.HoldsBack(entry, record, now.Elapsed):
-                Reachability.Verify(entry, now.Elapsed);
-                break;
-            case > 0 when record.Identity.Incarnation > entry.Record.Identity.Incarnation:
-                Restart(entry, record, source, now.Elapsed);
-                break;
-            case > 0:
-                Refute(entry, record, source, now.Elapsed);
-                break;
-            case 0:
-                Advance(entry, record, source, now.Elapsed);
-                break;
-        }
-    }
 
     /// <summary>The member did not respond to <paramref name="accuser"/>, which may be this node.</summary>
     public void Suspect(MemberEntry entry, NodeName accuser, long now)
@@ -234,187 +187,37 @@ internal sealed class MemberTable
             : entry.Suspicion!.Deadline(minimum, maximum, witnesses);
     }
 
-    public static int CompareIncarnations(MemberRecord left, MemberRecord right)
+    /// <summary>Adds a member that <paramref name="source"/> has reported; null if the table is full.</summary>
+    public MemberEntry? TryAdd(MemberRecord record, NodeName source, long now)
     {
-        var byIncarnation = left.Identity.Incarnation.CompareTo(right.Identity.Incarnation);
-        return byIncarnation != 0 ? byIncarnation : left.Refutation.CompareTo(right.Refutation);
-    }
-
-    private static MemberRecord Clean(MemberRecord record) =>
-        record with
-        {
-            Accuser = default,
-            UnsettledMilliseconds = 0,
-            WaitedMilliseconds = 0,
-        };
-
-    /// <summary>
-    /// An incarnation keeps its role and rules, but a record loses them on its way through an earlier release. Completes the entry from
-    /// the record, or returns the record completed from the entry.
-    /// </summary>
-    private MemberRecord MergeRoleAndRules(MemberEntry entry, MemberRecord record, long now)
-    {
-        if (record.Identity != entry.Record.Identity || record.HasRoleOrRules == entry.Record.HasRoleOrRules)
-        {
-            return record;
-        }
-
-        if (!record.HasRoleOrRules)
-        {
-            return record with { IsClient = entry.IsClient, Rules = entry.Record.Rules };
-        }
-
-        entry.Record = entry.Record with { IsClient = record.IsClient, Rules = record.Rules };
-        if (entry.IsClient)
-        {
-            Settling.Note(entry, now);
-        }
-
-        Spread(entry);
-        return record;
-    }
-
-    private void AddMember(MemberRecord record, NodeName source, SwimTime now)
-    {
-        // Ignore that an unknown member without slots has died or left. Nodes remove such records at different times, and would hand them
-        // back to each other indefinitely.
-        if (record.State is MemberState.Dead or MemberState.Left && !record.IsDeadInPlace)
-        {
-            return;
-        }
-
         if (!HasRoom())
         {
             _actions.Rejections.Add(RecordRejection.TableFull);
-            return;
+            return null;
         }
 
         var alive = Clean(record) with { State = record.State == MemberState.Suspect ? MemberState.Alive : record.State };
-        var entry = new MemberEntry(alive, now.Elapsed);
+        var entry = new MemberEntry(alive, now);
         HasMet = true;
         _entries.Add(entry.Name, entry);
         _actions.Changes.Add(new MemberChange(alive.Identity, null, alive.State, $"{source} reported it"));
-        Settling.Note(entry, now.Elapsed);
-        Settling.MergeQuarantine(entry, record.UnsettledMilliseconds, now.Elapsed);
+        Settling.Note(entry, now);
+        Settling.MergeQuarantine(entry, record.UnsettledMilliseconds, now);
         Spread(entry);
-        Advance(entry, record, source, now.Elapsed);
+        return entry;
     }
 
-    private void Restart(MemberEntry entry, MemberRecord record, NodeName source, long now)
+    /// <summary>Makes the record the <see cref="Namesake"/>, unless the known one has at least that incarnation.</summary>
+    public void NoteNamesake(MemberRecord record)
     {
-        entry.PatientUntil = long.MinValue;
-        entry.HeardAt = long.MinValue;
-        entry.RefusedAt = long.MinValue;
-        var state = record.State == MemberState.Suspect ? MemberState.Alive : record.State;
-        Become(entry, record with { State = state }, "it has a new incarnation", now);
-        Advance(entry, record, source, now);
-    }
-
-    private void Refute(MemberEntry entry, MemberRecord record, NodeName source, long now)
-    {
-        if (record.State == MemberState.Dead && entry.State == MemberState.Dead)
-        {
-            entry.Record = Clean(record);
-            return;
-        }
-
-        if (entry.State == MemberState.Dead)
-        {
-            entry.PatientUntil = now + SwimTiming.RemovalMemory;
-        }
-
-        var state = record.State is MemberState.Leaving or MemberState.Left ? record.State : MemberState.Alive;
-        Become(entry, record with { State = state }, "it says that it is alive", now);
-        Advance(entry, record, source, now);
-    }
-
-    /// <summary>Merges a record with the same incarnation and refutation: the later state wins.</summary>
-    private void Advance(MemberEntry entry, MemberRecord record, NodeName source, long now)
-    {
-        switch (record.State)
-        {
-            case MemberState.Alive when entry.State == MemberState.Alive && IsOtherAddress(record, entry.Record):
-                Become(entry, record, "it advertises two addresses and the higher one counts", now);
-                break;
-            case MemberState.Alive when entry.State == MemberState.Dead:
-                // Another node still considers the member alive. The probe tells the member that it was declared dead, so that it can
-                // refute.
-                Reachability.Verify(entry, now);
-                break;
-            case MemberState.Suspect when entry.State is MemberState.Alive or MemberState.Suspect:
-                Suspect(entry, record.Accuser == default ? source : record.Accuser, now);
-                break;
-            case MemberState.Leaving when entry.State is MemberState.Alive or MemberState.Suspect:
-                Become(entry, record, "it leaves the cluster", now);
-                break;
-            case MemberState.Dead when entry.IsLive && entry.Suspicion is not null:
-                Mark(entry, MemberState.Dead, $"{source} declared it dead, and it did not respond to others either", now);
-                break;
-            case MemberState.Dead when entry.IsLive:
-                // This node has no sign of a failure yet, so it probes the member before it accepts the report.
-                entry.IsClaimedDead = true;
-                MembersToProbe.Add(entry.Name);
-                break;
-            case MemberState.Left when entry.State != MemberState.Left:
-                Become(entry, record, "it left the cluster", now);
-                break;
-        }
-    }
-
-    private void ApplyToSelf(MemberRecord record, SwimTime now)
-    {
-        if (Settling.MergeQuarantine(Self, record.UnsettledMilliseconds, now.Elapsed))
-        {
-            Spread(Self);
-        }
-
-        var comparison = record.Identity.Incarnation.CompareTo(Self.Record.Identity.Incarnation);
-        if (comparison < 0 || (comparison == 0 && IsOwnRecord(record)))
-        {
-            if (
-                comparison == 0
-                && record.Refutation == Self.Record.Refutation
-                && record.State > Self.State
-                && record.State != MemberState.Left
-            )
-            {
-                RefuteSelf(record, now.Elapsed);
-            }
-
-            return;
-        }
-
-        // A dead node with this name was an earlier run of this node. Otherwise it may be another live process, even at the same address:
-        // check that before deciding.
-        if (record.State is MemberState.Dead or MemberState.Left)
-        {
-            RefuteWithHigherIncarnation(record.Identity.Incarnation, now.Elapsed);
-        }
-        else if (Namesake is null || record.Identity.Incarnation > Namesake.Identity.Incarnation)
+        if (Namesake is null || record.Identity.Incarnation > Namesake.Identity.Incarnation)
         {
             Namesake = Clean(record);
         }
     }
 
-    private bool IsOwnRecord(MemberRecord record) => record.Address == Self.Record.Address && record.Refutation <= Self.Record.Refutation;
-
-    private void RefuteSelf(MemberRecord accusation, long now)
-    {
-        if (!Reachability.MayRefute(now))
-        {
-            return;
-        }
-
-        if (accusation.State == MemberState.Suspect)
-        {
-            _health.Worsen(1);
-        }
-
-        Self.Record = Self.Record with { Refutation = accusation.Refutation + 1 };
-        Spread(Self);
-    }
-
-    private void Become(MemberEntry entry, MemberRecord record, string why, long now)
+    /// <summary>Replaces a member's record, and reports and gossips the change.</summary>
+    public void Become(MemberEntry entry, MemberRecord record, string why, long now)
     {
         var (from, isRestart) = (entry.State, record.Identity != entry.Record.Identity);
         if (record.Address != entry.Record.Address)
@@ -443,11 +246,21 @@ internal sealed class MemberTable
         Spread(entry);
     }
 
-    private void Spread(MemberEntry entry)
+    /// <summary>Gossips a member's record after a change, and marks the view as stale.</summary>
+    public void Spread(MemberEntry entry)
     {
         Recount();
         entry.Broadcast = new Broadcast(entry, WithAccuser(entry));
     }
+
+    /// <summary>The record as the table keeps it: without the fields that each sender fills in.</summary>
+    public static MemberRecord Clean(MemberRecord record) =>
+        record with
+        {
+            Accuser = default,
+            UnsettledMilliseconds = 0,
+            WaitedMilliseconds = 0,
+        };
 
     private bool HasRoom()
     {
@@ -502,9 +315,6 @@ internal sealed class MemberTable
         LiveCount = _entries.Values.Count(entry => entry.IsLive);
         _aliveOthers = LiveOthers.Count(entry => entry.State == MemberState.Alive);
     }
-
-    private static bool IsOtherAddress(MemberRecord record, MemberRecord known) =>
-        record.Address != known.Address && string.CompareOrdinal(record.Address.ToString(), known.Address.ToString()) > 0;
 
     private static MemberRecord WithAccuser(MemberEntry entry) =>
         entry.State == MemberState.Suspect ? entry.Record with { Accuser = entry.Suspicion!.Accuser } : entry.Record;
