@@ -36,7 +36,7 @@ internal sealed class TestRun
     public async Task CleanUpAsync()
     {
         await Chromium.CloseAsync();
-        ReadmeSample.DeleteShared();
+        StarterSample.DeleteShared();
         Precompiled.Delete();
     }
 }

@@ -78,16 +78,16 @@ internal sealed class ClonedLibrary : IDisposable
     }
 
     /// <summary>An application that refers to the project in the clone.</summary>
-    public ReadmeSample ReferToProject() => new($"""<ProjectReference Include="{Project}" />""");
+    public StarterSample ReferToProject() => new($"""<ProjectReference Include="{Project}" />""");
 
     /// <summary>
     /// An application that takes the package from a local folder. It is unpacked in a folder of its own, so that nothing of it stays in the user's package cache. That
     /// cache has the packages that the library itself needs, because these tests were built with them.
     /// </summary>
-    public ReadmeSample ReferToPackages(params string[] names) => ReferToPackages([.. names.Select(name => (name, _version))]);
+    public StarterSample ReferToPackages(params string[] names) => ReferToPackages([.. names.Select(name => (name, _version))]);
 
     /// <inheritdoc cref="ReferToPackages(string[])"/>
-    public ReadmeSample ReferToPackages(params (string Name, string Version)[] packages) =>
+    public StarterSample ReferToPackages(params (string Name, string Version)[] packages) =>
         new(
             string.Concat(
                 packages.Select(static package => $"""<PackageReference Include="{package.Name}" Version="{package.Version}" />""")

@@ -1,15 +1,15 @@
 namespace DistCache.ClusterTests;
 
-/// <summary>The README's application works as a native program, with Strict and therefore with TLS from the secret.</summary>
+/// <summary>The application of "Getting started" works as a native program, with Strict and therefore with TLS from the secret.</summary>
 [Category("Processes")]
 [Category("Extended")]
 internal sealed class NativeAotTests
 {
     [Test]
-    public async Task ReadmeSample_PublishedWithNativeAot_SharesSessionsAndEntries()
+    public async Task StarterSample_PublishedWithNativeAot_SharesSessionsAndEntries()
     {
         Programs.Require("gcc");
-        using var sample = new ReadmeSample();
+        using var sample = new StarterSample();
         var warnings = await sample.PublishNativeAsync();
         await using var first = await SampleInstance.StartAsync(sample, first: null);
         await using var second = await SampleInstance.StartAsync(sample, first);

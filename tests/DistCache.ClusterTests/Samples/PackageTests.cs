@@ -43,7 +43,7 @@ internal sealed class PackageTests
 
     private readonly ClonedLibrary _library = new();
     private readonly List<SampleInstance> _instances = [];
-    private ReadmeSample? _application;
+    private StarterSample? _application;
     private Task<string>? _applicationBuild;
 
     [OneTimeSetUp]

@@ -4,7 +4,7 @@ using NUnit.Framework.Interfaces;
 namespace DistCache.ClusterTests;
 
 /// <summary>
-/// Deployments of the README's application, whose visitors use every instance that answers <c>/health</c> with 200. The seeds are a file
+/// Deployments of the application of "Getting started", whose visitors use every instance that answers <c>/health</c> with 200. The seeds are a file
 /// that lists all instances, ready or not, as the DNS name of a headless service does.
 /// </summary>
 /// <param name="restMilliseconds">The rest between the rounds of a visitor while the test waits for an instance.</param>
@@ -28,7 +28,7 @@ internal sealed class RolloutTests(int restMilliseconds) : IDisposable
     private volatile int _awaitedVisits;
 
     [OneTimeSetUp]
-    public static Task BuildSampleAsync() => ReadmeSample.BuildSharedAsync();
+    public static Task BuildSampleAsync() => StarterSample.BuildSharedAsync();
 
     [TearDown]
     public async Task EndProcessesAsync()
@@ -86,7 +86,7 @@ internal sealed class RolloutTests(int restMilliseconds) : IDisposable
     {
         string[] all = [$"Cluster:Seeds:0=file:{_seeds}", "Cluster:JoinTimeout=30s", "Replication:Timeout=20s", .. settings];
         var instance = await SampleInstance.StartAsync(
-            ReadmeSample.Shared,
+            StarterSample.Shared,
             first: null,
             [.. all.Select(static setting => $"--DistCache:{setting}")]
         );

@@ -1,6 +1,6 @@
 namespace DistCache.ClusterTests;
 
-/// <summary>One process of <see cref="ReadmeSample"/>, with a home directory of its own, as a container has; it is configured by its environment.</summary>
+/// <summary>One process of <see cref="StarterSample"/>, with a home directory of its own, as a container has; it is configured by its environment.</summary>
 internal sealed class SampleInstance : IAsyncDisposable
 {
     private static readonly string Secret = DistCacheSecrets.Create();
@@ -8,7 +8,7 @@ internal sealed class SampleInstance : IAsyncDisposable
     private readonly DirectoryInfo _home = Directory.CreateTempSubdirectory("distcache-home-");
     private readonly ChildProcess _process;
 
-    private SampleInstance(ReadmeSample sample, string? seed, string[] settings)
+    private SampleInstance(StarterSample sample, string? seed, string[] settings)
     {
         Address = $"127.0.0.1:{FreePorts.Take()}";
         var options = new ProcessOptions
@@ -44,7 +44,7 @@ internal sealed class SampleInstance : IAsyncDisposable
     /// <param name="sample">What it runs.</param>
     /// <param name="first">The instance that it joins; null if it is the first.</param>
     /// <param name="settings">Options that differ from the sample's.</param>
-    public static async Task<SampleInstance> StartAsync(ReadmeSample sample, SampleInstance? first, params string[] settings)
+    public static async Task<SampleInstance> StartAsync(StarterSample sample, SampleInstance? first, params string[] settings)
     {
         var instance = new SampleInstance(sample, first?.Address, settings);
         try

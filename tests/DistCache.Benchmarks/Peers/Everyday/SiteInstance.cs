@@ -10,7 +10,7 @@ namespace DistCache.Benchmarks.Peers.Everyday;
 /// <summary>What a process has used until a <see cref="Stopwatch"/> timestamp, and what the process holds then.</summary>
 internal sealed record Footprint(long Timestamp, Usage Usage, long WorkingSetBytes, int Handles);
 
-/// <summary>The README's application without HTTP: a <see cref="DeployInstance"/> with Data Protection and HybridCache.</summary>
+/// <summary>The application of "Getting started" without HTTP: a <see cref="DeployInstance"/> with Data Protection and HybridCache.</summary>
 internal static class SiteInstance
 {
     public static readonly string[] Command = ["peer", "site-instance"];

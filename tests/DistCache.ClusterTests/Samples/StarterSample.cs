@@ -1,12 +1,12 @@
 namespace DistCache.ClusterTests;
 
 /// <summary>
-/// The ASP.NET Core sample of the README, pasted into a new web project: the block itself is built, by default with the library that these tests use.
+/// The ASP.NET Core sample of "Getting started", pasted into a new web project: the block itself is built, by default with the library that these tests use.
 /// Its instances run in the folder of the build, which is read-only, as it may be in a container.
 /// </summary>
 /// <param name="library">How the project refers to the library.</param>
 /// <param name="switches">What the build needs for that.</param>
-internal sealed class ReadmeSample(string library, params string[] switches) : IDisposable
+internal sealed class StarterSample(string library, params string[] switches) : IDisposable
 {
     private const string AssemblyName = "shop";
 
@@ -49,7 +49,7 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
         }
         """;
 
-    private static readonly Lazy<ReadmeSample> LazyShared = new(static () => new());
+    private static readonly Lazy<StarterSample> LazyShared = new(static () => new());
     private static readonly Lazy<Task> SharedBuild = new(static async () =>
     {
         await DotNet.BuildAsync(Shared.WriteProject(program: null), Shared.ContentRoot);
@@ -57,14 +57,14 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
         Shared.Seal();
     });
 
-    public ReadmeSample()
+    public StarterSample()
         : this($"""<Reference Include="DistCache" HintPath="{typeof(DistCacheOptions).Assembly.Location}" />""") { }
 
     private readonly DirectoryInfo _project = Directory.CreateTempSubdirectory("distcache-readme-");
     private bool _isNative;
 
     /// <summary>One build of the unchanged sample for all fixtures. Await <see cref="BuildSharedAsync"/> first.</summary>
-    public static ReadmeSample Shared => LazyShared.Value;
+    public static StarterSample Shared => LazyShared.Value;
 
     /// <summary>What the instances run, in the folder that is their content root.</summary>
     public string Assembly => Path.Combine(ContentRoot, $"{AssemblyName}.dll");
@@ -90,16 +90,16 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
         }
     }
 
-    /// <summary>The README's only block of this language that contains the text.</summary>
-    public static string BlockOf(string language, string text)
+    /// <summary>A page's only block of this language that contains the text.</summary>
+    public static string BlockOf(string language, string text, string page = "docs/guides/getting-started.md")
     {
-        var blocks = File.ReadAllText(RepositoryRoot.Combine("README.md")).ReplaceLineEndings("\n").Split("\n```");
+        var blocks = File.ReadAllText(RepositoryRoot.Combine(page)).ReplaceLineEndings("\n").Split("\n```");
         var found = blocks.Where(block => block.StartsWith($"{language}\n", StringComparison.Ordinal) && block.Contains(text)).ToArray();
-        Assert.That(found, Has.Length.EqualTo(1), $"README.md must have one block of {language} with \"{text}\" in it.");
+        Assert.That(found, Has.Length.EqualTo(1), $"{page} must have one block of {language} with \"{text}\" in it.");
         return found[0][language.Length..];
     }
 
-    /// <param name="program">Replaces the sample of the README.</param>
+    /// <param name="program">Replaces the sample of "Getting started".</param>
     public async Task BuildAsync(string? program = null)
     {
         await DotNet.BuildAsync(WriteProject(program), ContentRoot, switches);

@@ -3,9 +3,9 @@ using NUnit.Framework.Interfaces;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>The README's ASP.NET Core sample does what the README says of it: built from its text, and run as two containers would run it.</summary>
+/// <summary>The sample of "Getting started" does what that page says of it: built from its text, and run as two containers would run it.</summary>
 [Category("Processes")]
-internal sealed class ReadmeSampleTests
+internal sealed class StarterSampleTests
 {
     private const int Visitors = 20;
 
@@ -13,7 +13,7 @@ internal sealed class ReadmeSampleTests
     private HttpClient _browser = null!;
 
     [OneTimeSetUp]
-    public Task BuildSampleAsync() => ReadmeSample.BuildSharedAsync();
+    public Task BuildSampleAsync() => StarterSample.BuildSharedAsync();
 
     [SetUp]
     public void OpenBrowser() => _browser = NewBrowser();
@@ -86,7 +86,7 @@ internal sealed class ReadmeSampleTests
         await LogInAsync(instance, "Ada");
 
         // Permissions alone would not tell: they do not bind the superuser.
-        Assert.That(ReadmeSample.Shared.ListFiles(), Is.EqualTo(ReadmeSample.Shared.BuiltFiles));
+        Assert.That(StarterSample.Shared.ListFiles(), Is.EqualTo(StarterSample.Shared.BuiltFiles));
         Assert.That(instance.KeyFolder, Does.Not.Exist);
         Assert.That(instance.Log, Does.Not.Contain("warn: Microsoft"));
     }
@@ -96,7 +96,7 @@ internal sealed class ReadmeSampleTests
 
     private async Task<SampleInstance> StartAsync()
     {
-        var instance = await SampleInstance.StartAsync(ReadmeSample.Shared, _instances.FirstOrDefault());
+        var instance = await SampleInstance.StartAsync(StarterSample.Shared, _instances.FirstOrDefault());
         _instances.Add(instance);
         return instance;
     }

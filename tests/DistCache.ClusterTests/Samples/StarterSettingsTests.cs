@@ -5,13 +5,13 @@ using Microsoft.Extensions.Options;
 
 namespace DistCache.ClusterTests;
 
-internal sealed class ReadmeSettingsTests
+internal sealed class StarterSettingsTests
 {
     /// <summary>Without a process: nothing here may dial the addresses in it.</summary>
     [Test]
     public void Settings_BesideTheSample_AreValidOptionsOfTwoNodes()
     {
-        using var json = new MemoryStream(Encoding.UTF8.GetBytes(ReadmeSample.BlockOf("jsonc", "\"DistCache\"")));
+        using var json = new MemoryStream(Encoding.UTF8.GetBytes(StarterSample.BlockOf("jsonc", "\"DistCache\"")));
         using var services = new ServiceCollection()
             .AddDistCache(new ConfigurationBuilder().AddJsonStream(json).Build().GetSection("DistCache"))
             .Configure<DistCacheOptions>(static options => options.Secret = DistCacheSecrets.Create())
