@@ -35,7 +35,7 @@ internal sealed class PageAddressTests
         KeySearchReport[] found =
         [
             await admin.ListKeysAsync("/*", 10, token),
-            await admin.FindKeysAsync(shown, token),
+            await admin.FindKeysAsync(shown.Replace("/products", "/Products", StringComparison.Ordinal), token),
             await admin.FindKeysAsync(requested.Split('?')[0], token),
         ];
         Assert.That(found.Select(static report => report.Keys.SingleOrDefault()?.Name), Has.All.EqualTo(shown));

@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using DistCache.Caches;
 using DistCache.Engine;
+using DistCache.Entries;
 using DistCache.Protocol;
 
 namespace DistCache.Inspection;
@@ -55,6 +56,15 @@ internal sealed class EntryJobs(NodeEntrance node, TimeProvider time)
     private static AdminReply Reply(SearchResult result) =>
         new("", JsonSerializer.SerializeToUtf8Bytes(result, EntryJobJson.Default.SearchResult));
 
+    /// <summary>The path of an address that has a host or a query; null for any other name.</summary>
+    private static string? PathIn(string name) =>
+        name.Split('?')[0].Split('/', 4) switch
+        {
+            ["http:" or "https:", "", _, var path] => $"/{path}",
+            ["", _, ..] when name.Contains('?') => name.Split('?')[0],
+            _ => null,
+        };
+
     private static string CallerOf(EntryJob job) => $"Through the peer port, {job.Caller ?? "a caller without a name"}";
 
     private async Task<SearchResult> SearchAsync(string prefix)
@@ -76,7 +86,19 @@ internal sealed class EntryJobs(NodeEntrance node, TimeProvider time)
     private async Task<SearchResult> FindAsync(string name)
     {
         var (found, text) = (await SearchAsync(name).ConfigureAwait(false), ShownKey.Encode(name));
+        if (PathIn(name) is { } path)
+        {
+            // A server of release 0.5 finds a page only by its path.
+            found = found with { Keys = [.. found.Keys.Union((await SearchAsync(path).ConfigureAwait(false)).Keys)] };
+        }
+
         var keys = Array.FindAll(found.Keys, key => new KeyName(ShownKey.KeyOfId(key.Id!)).Is(text));
+        if (PathIn(name) is not null && Array.Exists(found.Keys, static key => key.Kind == nameof(KeyKind.OutputCache)))
+        {
+            // The order of pages says nothing about the addresses that were left out.
+            return found with { Keys = keys };
+        }
+
         if (!found.HasMore || !name.StartsWith('/'))
         {
             // A name comes before the longer names that begin with it, so more keys have it only if the last one found does.

@@ -71,10 +71,11 @@ internal sealed class KeyCollector(AdminLink link, EntryJobSender search, string
         }
     }
 
-    /// <summary>Release 0.5 and earlier find only the first keys with a prefix.</summary>
+    /// <summary>Release 0.5 and earlier find only the first keys with a prefix, and pages only by their paths.</summary>
     private async Task SearchOlderServersAsync()
     {
-        foreach (var prefix in new[] { _pattern.Beginning, pattern }.Distinct())
+        string[] prefixes = [_pattern.Beginning, pattern, pattern.StartsWith("http", StringComparison.Ordinal) ? "/" : pattern];
+        foreach (var prefix in prefixes.Distinct())
         {
             var found = await search.SearchAsync(AdminRequest.SearchKeys, prefix, cancellationToken).ConfigureAwait(false);
             _keys.UnionWith(found.Keys.Select(static key => ShownKey.KeyOfId(key.Id)).Where(key => _pattern.Matches(key)));

@@ -83,7 +83,7 @@ internal readonly ref struct KeyName
             Name.SequenceEqual(text)
             || _key.SequenceEqual(text)
             || ScopedName.SequenceEqual(text)
-            || Address?.Names.Contains(Encoding.UTF8.GetString(text)) == true
+            || Address?.HasName(Encoding.UTF8.GetString(text)) == true
             || (
                 Kind == KeyKind.OutputCache
                 && HasPath(text)

@@ -62,6 +62,13 @@ internal sealed record PageAddress(string Origin, string Path, string Query, str
         );
     }
 
+    /// <summary>Whether the text is one of the <see cref="Names"/>, with the host and the path in any case.</summary>
+    public bool HasName(string text) =>
+        ((string[])["", Query, Query + Variant]).Any(ending =>
+            text.EndsWith(ending, StringComparison.Ordinal)
+            && ((string[])[Path, Origin + Path]).Contains(text[..^ending.Length], StringComparer.OrdinalIgnoreCase)
+        );
+
     public override string ToString() => Origin + Path + Query + Variant;
 
     /// <summary>ASP.NET Core writes in upper case what it compares without regard to case.</summary>
