@@ -53,10 +53,14 @@ internal sealed class HttpJobs(Uri server, string? password, X509ChainPolicy? tr
     {
         try
         {
-            using var response = await _client.GetAsync(new Uri(server, path), cancellationToken).WaitAsync(timeout, cancellationToken);
+            using var response = await GetAsync(new Uri(server, path), cancellationToken).WaitAsync(timeout, cancellationToken);
             CommandException.ThrowIfAny(FindRefusal(response.StatusCode, path));
             var json = await response.Content.ReadAsByteArrayAsync(cancellationToken);
             return response.IsSuccessStatusCode ? Parse<T>(json) : throw new CommandException(Parse<JobFailure>(json).Error);
+        }
+        catch (HttpRequestException exception) when (IsBrokenHandshake(exception))
+        {
+            throw new CommandException($"{server} has closed the connection during the TLS handshake. A machine may be busy. Try again.");
         }
         catch (HttpRequestException exception) when (exception.HttpRequestError == HttpRequestError.SecureConnectionError)
         {
@@ -81,6 +85,22 @@ internal sealed class HttpJobs(Uri server, string? password, X509ChainPolicy? tr
             throw UnknownAnswer();
         }
     }
+
+    /// <summary>A server ends a handshake that takes too long. No request has been sent then, so the tool connects once more.</summary>
+    private async Task<HttpResponseMessage> GetAsync(Uri address, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await _client.GetAsync(address, cancellationToken);
+        }
+        catch (HttpRequestException exception) when (IsBrokenHandshake(exception))
+        {
+            return await _client.GetAsync(address, cancellationToken);
+        }
+    }
+
+    private static bool IsBrokenHandshake(HttpRequestException exception) =>
+        exception is { HttpRequestError: HttpRequestError.SecureConnectionError, InnerException: IOException };
 
     private static T Parse<T>(byte[] json) => JsonSerializer.Deserialize<T>(json, Answer.Format) ?? throw new JsonException();
 

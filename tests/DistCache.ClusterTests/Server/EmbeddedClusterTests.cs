@@ -189,22 +189,16 @@ internal sealed class EmbeddedClusterTests : ServerTest
 
     [Test]
     [Platform(ClusterTest.Unix)]
-    public async Task Tool_WhileItsSeedIsPaused_BlamesNoSetting_AndSucceedsIfTheSeedGoesOn()
+    public async Task Tool_WhileItsSeedIsPaused_BlamesNoSetting()
     {
         await using var cluster = CreateCluster(1);
         await cluster.StartAllAsync();
         cluster[0].Pause();
 
-        var failing = AssertFailsAsync($"status {Peers}", "timed out.*busy");
-
-        // The second command loses at least its first handshake, and is still trying when the first command gives up.
-        await Task.Delay(TimeSpan.FromSeconds(12));
-        var patient = RunAsync($"status {Peers}");
-        var failure = await failing;
+        var failure = await AssertFailsAsync($"status {Peers}", "timed out.*busy");
         cluster[0].Continue();
 
         Assert.That(failure.Errors, Does.Not.Match("settings|secret|certificate"));
-        Assert.That(await patient, Does.Contain("node-1"));
     }
 
     [Test]

@@ -69,8 +69,8 @@ internal static partial class Log
         212,
         LogLevel.Warning,
         "Member {Member} is running but does not respond at {Address}, the address that it advertises. "
-            + "It owns no slots until it does. On a busy machine that ends by itself. Only if the health check still reports it after a "
-            + "minute, check the firewall and Cluster.Advertise of that node."
+            + "It owns no slots until it does. On a busy machine that ends by itself. If the dashboard or \"distcache check\" still "
+            + "shows it after a minute, check the firewall and Cluster.Advertise of that node."
     )]
     public static partial void MemberUnreachable(ILogger logger, NodeName member, PeerAddress address);
 
@@ -86,8 +86,8 @@ internal static partial class Log
         214,
         LogLevel.Warning,
         "The other members cannot reach this node at {Address}, so it owns no slots. "
-            + "On a busy machine that ends by itself. Only if the health check still reports it after a minute, check the firewall and "
-            + "Cluster.Advertise."
+            + "On a busy machine that ends by itself. If the dashboard or \"distcache check\" still shows it after a minute, check "
+            + "the firewall and Cluster.Advertise."
     )]
     public static partial void SelfUnreachable(ILogger logger, PeerAddress address);
 

@@ -214,7 +214,8 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         exception switch
         {
             _ when IsSelf => new PeerFault(FaultKind.Self, $"{address} is this node itself."),
-            _ when Find<PeerFaultException>(exception) is { } known => known.Fault,
+            _ when Find<PeerFaultException>(exception) is { } known && !(IsOverdue && known.Fault.Kind == FaultKind.Unreachable) =>
+                known.Fault,
             ProtocolViolationException violation => new PeerFault(FaultKind.Refused, $"{address}: {violation.Message}"),
             _ when context.Closing.IsCancellationRequested => PeerConnection.Closing,
             _ when IsOverdue => new PeerFault(
