@@ -365,12 +365,12 @@ internal sealed class DashboardPageTests : ClusterTest
         );
         context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
         var page = await context.NewPageAsync();
-        await page.RouteAsync("**/live", route =>
+        await page.RouteAsync("**/live*", route =>
             route.FulfillAsync(new() { ContentType = "text/event-stream", Body = EventOf(picture) + EventOf(later) })
         );
 
         // The first answer is a proxy's during a deployment, after which a browser does not ask again by itself.
-        await page.RouteAsync("**/live", static route => route.FulfillAsync(new() { Status = 502 }), new() { Times = 1 });
+        await page.RouteAsync("**/live*", static route => route.FulfillAsync(new() { Status = 502 }), new() { Times = 1 });
         await page.GotoAsync($"{application.Urls.Single()}/distcache");
 
         var row = page.Locator("#members tr").First;

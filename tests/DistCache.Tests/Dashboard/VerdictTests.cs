@@ -22,6 +22,7 @@ internal sealed class VerdictTests
     [TestCase("well joining joining", 1, "warn: b, c are joining: stop no node until that ends.")]
     [TestCase("well unsaved", 0, "warn: b: The disk is full.")]
     [TestCase("well well dead dead dead dead dead", 0, "warn: c, d, e and 2 more are dead")]
+    [TestCase("well outvoted", 0, "warn: b: Renewing locks are refused.")]
     [TestCase("dead dead", 0, "bad: No server is alive")]
     public void Verdict_OfACluster_NamesItsWorstTrouble(string servers, int missingCopies, string expected)
     {

@@ -27,8 +27,13 @@ internal sealed record ClusterProblem(string Text, bool IsSevere, bool IsNote)
             select new ClusterProblem($"{Verdict.Names([.. same])}: {same.Key.Text}", same.Key.IsSevere, same.Key.IsNote),
         ];
 
-    /// <summary>A member of release 0.5 or earlier tells only of its disk.</summary>
-    private static NodeProblem[] ProblemsOf(NodeStatus? status) =>
-        status?.Problems
-        ?? (NodeProblem.Degraded(ProblemIds.Disk, status?.Troubles?.FileProblem ?? status?.Tier?.Problem) is { } disk ? [disk] : []);
+    private static IEnumerable<NodeProblem> ProblemsOf(NodeStatus? status) =>
+        status?.Problems ?? ProblemsOfRelease05(status).OfType<NodeProblem>();
+
+    private static NodeProblem?[] ProblemsOfRelease05(NodeStatus? status) =>
+        [
+            NodeProblem.Unhealthy(ProblemIds.NotReady, status?.Admission is null ? null : "The node is not ready. Its log says why."),
+            NodeProblem.Degraded(ProblemIds.Disk, status?.Troubles?.FileProblem ?? status?.Tier?.Problem),
+            NodeProblem.Degraded(ProblemIds.NoQuorum, status?.Troubles?.LacksMajority == true ? "Renewing locks are refused." : null),
+        ];
 }

@@ -21,14 +21,14 @@ internal sealed class ClusterProblems(
     public IEnumerable<NodeProblem?> Find()
     {
         var routing = node.Routing.Current;
-        return [FindLack(routing), .. FindNotes(routing)];
+        return [.. FindLacks(routing), .. FindNotes(routing)];
     }
 
     private static NodeProblem? NoteOn(IEnumerable<NodeName> members, string id, Func<string, string> describe) =>
         string.Join(", ", members.Distinct().Order()) is [_, ..] names ? NodeProblem.Note(id, describe(names)) : null;
 
-    /// <summary>Only the first of these problems is listed, because it usually causes the others.</summary>
-    private NodeProblem? FindLack(RoutingSnapshot routing)
+    /// <summary>Lists only the first cause that applies, because it usually explains the others, and whether writes are rejected.</summary>
+    private IEnumerable<NodeProblem?> FindLacks(RoutingSnapshot routing)
     {
         var alive = routing.View.Members.Count(static member => member.State == MemberState.Alive);
         var servers = routing.View.Servers.Count(static server => server.State == MemberState.Alive);
@@ -46,11 +46,11 @@ internal sealed class ClusterProblems(
         var deaths = isOnlyServer && dead > 0 ? $"No other {kind} is alive. {dead} did not respond and were declared dead." : null;
         var tooFew = servers < needed ? $"{servers} {kind}s are alive; writes are rejected below {needed}." : null;
         var import = importing > 0 ? $"{importing} slots are still being imported from other members." : null;
-        return NodeProblem.Degraded(ProblemIds.NoServer, ClientLog.FindProblem(routing, membership))
+        yield return NodeProblem.Degraded(ProblemIds.NoServer, ClientLog.FindProblem(routing, membership))
             ?? NodeProblem.Degraded(ProblemIds.FilesWait, files)
             ?? NodeProblem.Degraded(refusal is null ? ProblemIds.Alone : ProblemIds.Refused, seeds ?? refusal ?? deaths)
-            ?? NodeProblem.Degraded(ProblemIds.TooFewMembers, tooFew)
             ?? NodeProblem.Degraded(ProblemIds.Importing, import);
+        yield return NodeProblem.Degraded(ProblemIds.TooFewMembers, tooFew);
     }
 
     private IEnumerable<NodeProblem?> FindNotes(RoutingSnapshot routing)

@@ -37,7 +37,7 @@ internal sealed class ProblemListTests
     [Test]
     public async Task Node_WithTooFewMembers_IsRedAndDegraded(CancellationToken token)
     {
-        var node = await StartAsync(seed: null, static options => options.Replication.MinimumMembers = 2);
+        var node = await StartAsync($"127.0.0.1:{FreePorts.Take()}", static options => options.Replication.MinimumMembers = 2);
 
         var (problem, bar) = await FindEverywhereAsync(node, ProblemIds.TooFewMembers, token);
 
@@ -77,6 +77,7 @@ internal sealed class ProblemListTests
     }
 
     [Test]
+    [NonParallelizable]
     public async Task FailedWrite_IsANote(CancellationToken token)
     {
         var node = await StartAsync(seed: null, static options => options.Memory.SizeLimit = 4 << 20);
@@ -97,7 +98,11 @@ internal sealed class ProblemListTests
     }
 
     /// <summary>Waits for the problem, and asserts that all three places have its text. Also returns the level of the bar.</summary>
-    private static async Task<(NodeProblem Problem, string? Bar)> FindEverywhereAsync(IServiceProvider node, string id, CancellationToken token)
+    private static async Task<(NodeProblem Problem, string? Bar)> FindEverywhereAsync(
+        IServiceProvider node,
+        string id,
+        CancellationToken token
+    )
     {
         NodeProblem? problem = null;
         await Wait.UntilAsync(async () => (problem = await FindAsync(node, id, token)) is not null, $"the problem {id}");

@@ -1,7 +1,8 @@
 // After an answer such as 502 the browser would not connect again by itself.
 let live;
 function connect() {
-  live = new EventSource(`${base}live`);
+  // An output cache that runs before routing would let a second request for the same address wait for the end of the first.
+  live = new EventSource(`${base}live?viewer=${Math.random()}`);
   live.onmessage = event => draw(JSON.parse(event.data));
   live.onerror = reconnect;
   expectPicture();
