@@ -174,3 +174,20 @@ tests:
               summary: "The disk tier of a fails or is too slow."
       - eval_time: 10m
         alertname: DistCacheDiskTierEvicts
+
+  # One write fails.
+  - interval: 1m
+    input_series:
+      - series: 'distcache_writes_failed_total{instance="a"}'
+        values: 0x3 1x16
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: DistCacheWritesFail
+      - eval_time: 4m
+        alertname: DistCacheWritesFail
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: "Writes of a fail."
+      - eval_time: 10m
+        alertname: DistCacheWritesFail

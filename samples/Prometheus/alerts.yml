@@ -51,6 +51,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} gets misses or exceptions because owners do not answer."
 
+      - alert: DistCacheWritesFail
+        expr: increase(distcache_writes_failed_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Writes of {{ $labels.instance }} fail."
+
       - alert: DistCacheTombstonesDropped
         expr: increase(distcache_memory_removed_total{reason="tombstone"}[5m]) > 0
         labels:

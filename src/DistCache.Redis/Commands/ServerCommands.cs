@@ -1,7 +1,6 @@
 using System.Text;
 using DistCache.Entries;
 using DistCache.Redis.Protocol;
-using DistCache.Redis.Values;
 
 namespace DistCache.Redis.Commands;
 
@@ -105,8 +104,8 @@ internal static class ServerCommands
             (
                 "Memory",
                 [
-                    $"used_memory:{node.UsedBytes}",
-                    $"maxmemory:{node.LimitBytes}",
+                    $"used_memory:{(view.Self.IsClient ? node.UsedBytes : node.EntryBytes)}",
+                    $"maxmemory:{(view.Self.IsClient ? node.LimitBytes : node.EntryLimitBytes)}",
                     $"maxmemory_policy:{PolicyOf(call.Node.Options.Memory.Eviction)}",
                     $"mem_clients_normal:{port.Buffers.UsedBytes}",
                     $"mem_commands:{port.Commands.UsedBytes}",

@@ -273,7 +273,7 @@ internal sealed class NodeStore(
                 _ => reply.Number == CommitRequest.Locked ? CommitOutcome.Locked : CommitOutcome.Conflict,
             };
         }
-        catch (Exception exception)
+        catch (Exception exception) when (!Memory.IsRefused)
         {
             operations.ForEach(operation => operation?.Failed(exception));
             throw;
@@ -518,8 +518,9 @@ internal sealed class NodeStore(
 
             return ChangeErrors.ThrowIfFailed(request, reply, node.Options.Replication.OnReadFailure);
         }
-        catch (Exception exception) when (operation is not null)
+        catch (Exception exception) when (operation is not null && !Memory.IsRefused)
         {
+            // A command that was refused its memory has not failed: it runs again.
             operation.Failed(exception);
             throw;
         }

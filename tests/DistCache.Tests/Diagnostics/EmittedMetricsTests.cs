@@ -30,8 +30,9 @@ internal sealed class EmittedMetricsTests
         {
             // The tests of DistCache.Redis cover the instruments of the Redis port, and TierMetricsTests those of the disk tier.
             // ClusterSingletonTests covers the singletons, StrictServerTests the lost majority, and SessionRuleTests the sessions.
-            // BridgedEntryTests covers the bridge.
-            var isCovered = instrument.Name.Split('.') is [_, "redis" or "tier" or "singleton" or "majority" or "sessions" or "bridge", ..];
+            // BridgedEntryTests covers the bridge, and FigureTests the failed writes.
+            var isCovered =
+                instrument.Name.Split('.') is [_, "redis" or "tier" or "singleton" or "majority" or "sessions" or "bridge" or "writes", ..];
             if (instrument.Meter.Name == Metrics.MeterName && !isCovered && silent.TryAdd(instrument.Name, true))
             {
                 listener.EnableMeasurementEvents(instrument);

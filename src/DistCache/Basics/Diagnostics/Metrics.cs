@@ -243,19 +243,33 @@ internal static class Metrics
         advice: OperationBuckets
     );
 
+    private static readonly Counter<long> FailedWrites = Meter.CreateCounter<long>(
+        "distcache.writes.failed",
+        "{write}",
+        "Writes and removals of the application that have failed, also if their callers got no exception."
+    );
+
     private static readonly Counter<long> UnansweredReads = Meter.CreateCounter<long>(
         "distcache.reads.unanswered",
         "{read}",
         "Reads that no owner answered in time. The application got a miss or an exception."
     );
 
-    public static bool AreOperationsObserved => Operations.Enabled || OperationDurations.Enabled;
+    public static bool AreOperationsObserved => Operations.Enabled || OperationDurations.Enabled || FailedWrites.Enabled;
 
     public static void OperationEnded(string operation, string result, CacheUse use, TimeSpan duration)
     {
-        var (name, kind) = (Tag("operation", operation), Tag("use", use.ToTag()));
-        Count(Operations, 1, name, Tag("result", result), kind);
-        Record(OperationDurations, duration.TotalSeconds, name, kind);
+        CountOperation(operation, result, use);
+        Record(OperationDurations, duration.TotalSeconds, Tag("operation", operation), Tag("use", use.ToTag()));
+    }
+
+    public static void CountOperation(string operation, string result, CacheUse use)
+    {
+        Count(Operations, 1, Tag("operation", operation), Tag("result", result), Tag("use", use.ToTag()));
+        if (result == "failed" && use != CacheUse.Internal && Operation.IsWrite(operation))
+        {
+            Count(FailedWrites, 1);
+        }
     }
 
     public static bool ArePeersObserved => PeerDurations.Enabled;
@@ -358,79 +372,7 @@ internal static class Metrics
     /// <summary>The nodes of this process. They are read when a listener collects the gauges.</summary>
     public static readonly NodeGauges Nodes = new();
 
-    private static readonly IReadOnlyList<Instrument> NodeInstruments =
-    [
-        Gauge("distcache.memory.entries", "{entry}", "Entries held.", static reading => reading.Entries),
-        Gauge("distcache.memory.tombstones", "{entry}", "Tombstones: removed entries that the node remembers.", static reading =>
-            reading.Tombstones
-        ),
-        Gauge("distcache.memory.tombstones.used", "By", "Memory used by tombstones, at most a tenth of the budget.", static reading =>
-            reading.TombstoneBytes
-        ),
-        Gauge("distcache.memory.used", "By", "Memory used in total, out of the budget.", static reading => reading.UsedBytes),
-        Gauge("distcache.memory.limit", "By", "The memory budget.", static reading => reading.LimitBytes),
-        Gauge("distcache.memory.protected.used", "By", "Memory used by protected entries.", static reading => reading.ProtectedBytes),
-        Gauge("distcache.memory.protected.limit", "By", "Memory up to which protected entries are not evicted.", static reading =>
-            reading.ProtectedLimitBytes
-        ),
-        Gauge(
-            "distcache.takeover.slots",
-            "{slot}",
-            "Slots that the node owns and is still importing. 0 when the cluster is stable.",
-            static reading => reading.ImportingSlots
-        ),
-        Meter.CreateObservableCounter(
-            "distcache.near.hits",
-            static () => Nodes.Measure(static reading => reading.NearHits),
-            "{read}",
-            "Reads that this node has answered from copies of other nodes' entries."
-        ),
-        Meter.CreateObservableUpDownCounter(
-            "distcache.members",
-            static () => Nodes.MeasureMembers(),
-            "{member}",
-            "Members of the cluster as the node sees them, by state."
-        ),
-        Meter.CreateObservableUpDownCounter(
-            "distcache.majority.lost",
-            static () => Nodes.MeasureLostMajorities(),
-            "{server}",
-            "1 while the server sees no majority of the voters, and therefore refuses renewing locks. Otherwise 0."
-        ),
-        Meter.CreateObservableUpDownCounter(
-            "distcache.singleton.running",
-            static () => Nodes.MeasureSingletons(),
-            "{instance}",
-            "1 while the cluster singleton runs on the node, otherwise 0. The sum over all nodes should be 1."
-        ),
-        TierGauge("distcache.tier.entries", "{entry}", "Entries whose values are in the disk tier.", static tier => tier.Entries),
-        TierGauge("distcache.tier.used", "By", "The size of the disk tier's files.", static tier => tier.FileBytes),
-        TierGauge("distcache.tier.live", "By", "The part of the files that holds current values.", static tier => tier.ValueBytes),
-        TierGauge("distcache.tier.limit", "By", "The size limit of the disk tier.", static tier => tier.LimitBytes),
-        TierCounter("distcache.tier.hits", "{read}", "Reads that the disk tier has answered.", static tier => tier.Hits),
-        TierCounter("distcache.tier.written", "By", "Bytes written to the disk tier's files.", static tier => tier.WrittenBytes),
-        Meter.CreateObservableCounter(
-            "distcache.tier.evicted",
-            static () =>
-                Nodes
-                    .MeasureTiers(static tier => tier.EvictedUnreadable, Reason("unreadable"))
-                    .Concat(Nodes.MeasureTiers(static tier => tier.EvictedUnmoved, Reason("too_slow"))),
-            "{entry}",
-            "Entries evicted because the disk tier failed or was too slow."
-        ),
-    ];
-
-    private static ObservableUpDownCounter<long> Gauge(string name, string unit, string description, Func<NodeStatistics, long> value) =>
-        Meter.CreateObservableUpDownCounter(
-            name,
-            () =>
-            {
-                StartAlertCounters();
-                return Nodes.Measure(value);
-            },
-            unit,
-            description
-        );
+    private static readonly IReadOnlyList<Instrument> Gauges = new NodeInstruments(Meter, Nodes, StartAlertCounters).Publish();
 
     /// <summary>
     /// Adds 0 to the counters that alerts use. An exporter writes no series before its first measurement, and Prometheus' <c>increase</c>
@@ -440,15 +382,10 @@ internal static class Metrics
     private static void StartAlertCounters()
     {
         Count(UnansweredReads, 0);
+        Count(FailedWrites, 0);
         Count(EvictedProtectedEntries, 0);
         Count(RemovedEntries, 0, Reason("tombstone"));
     }
-
-    private static ObservableUpDownCounter<long> TierGauge(string name, string unit, string text, Func<TierStatistics, long> value) =>
-        Meter.CreateObservableUpDownCounter(name, () => Nodes.MeasureTiers(value), unit, text);
-
-    private static ObservableCounter<long> TierCounter(string name, string unit, string text, Func<TierStatistics, long> value) =>
-        Meter.CreateObservableCounter(name, () => Nodes.MeasureTiers(value), unit, text);
 
     private static KeyValuePair<string, object?> Tag(string name, string value) => new(name, value);
 

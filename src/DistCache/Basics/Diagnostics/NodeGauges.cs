@@ -37,6 +37,9 @@ internal sealed record NodeStatistics(
     /// <summary>The room for entries: the budget without the parts for near copies and objects. A client has none.</summary>
     public long EntryLimitBytes { get; init; }
 
+    /// <summary>From 0 to 1, where evictions begin. It includes the room in a disk tier. Null on a client.</summary>
+    public double? Fullness { get; init; }
+
     /// <summary>Whether this server sees no majority of the voters; null on a client, and without the majority rule.</summary>
     public bool? LacksMajority { get; init; }
 
@@ -75,6 +78,11 @@ internal sealed class NodeGauges
                         new KeyValuePair<string, object?>("state", state.ToString())
                     ))
             );
+
+    public IEnumerable<Measurement<double>> MeasureFullness() =>
+        from reading in ReadAll()
+        where reading.Fullness is not null
+        select new Measurement<double>(reading.Fullness.GetValueOrDefault(), NodeTag(reading));
 
     public IEnumerable<Measurement<long>> MeasureLostMajorities() =>
         from reading in ReadAll()

@@ -59,6 +59,9 @@ internal sealed record NodeStatus(
     /// <summary>The part of its budget that is for entries; null from a node of release 0.5 or earlier.</summary>
     public long? EntryLimitBytes { get; init; }
 
+    /// <summary>Its <see cref="NodeStatistics.Fullness"/>; null from a node of release 0.5 or earlier.</summary>
+    public double? Fullness { get; init; }
+
     /// <summary>What is wrong with it; null if no dashboard has asked, and from a node of release 0.5 or earlier.</summary>
     public NodeProblem[]? Problems { get; init; }
 

@@ -33,7 +33,7 @@ internal sealed class Operation : IDisposable
     private readonly bool _isShared;
     private string _name = "";
     private string _result = "";
-    private CallResult _outcome;
+    private CallResult? _outcome;
     private CacheUse _use;
     private long _startedAt;
     private bool _isCounted;
@@ -47,7 +47,9 @@ internal sealed class Operation : IDisposable
     /// <summary>True if a listener for metrics or traces exists. Without one, an operation is only counted.</summary>
     public static bool IsObserved => Metrics.AreOperationsObserved || Tracing.IsListenedTo;
 
-    /// <summary>The object for the operations that have no listener. An operation that is given no result is not counted.</summary>
+    public static bool IsWrite(string name) => name is Set or Remove or TrySet or TryRemove or Increment or Clear or RemoveByTag;
+
+    /// <summary>The object for the operations that have no listener.</summary>
     public static Operation Unobserved(CacheUse use) => Shared[(int)use];
 
     /// <summary>Dispose of the result once, and do not use it afterwards.</summary>
@@ -56,7 +58,7 @@ internal sealed class Operation : IDisposable
         var operation = _spare ?? new Operation();
         _spare = null;
         (operation._name, operation._use, operation._result) = (name, use, "failed");
-        (operation._isCounted, operation._errorType, operation._outcome) = (true, null, CallResult.Failed);
+        (operation._isCounted, operation._errorType, operation._outcome) = (true, null, null);
         operation._startedAt = Stopwatch.GetTimestamp();
 
         // A Redis command carries no trace context, so each one would begin a trace of its own.
@@ -72,7 +74,16 @@ internal sealed class Operation : IDisposable
         return operation;
     }
 
-    /// <summary>Marks the operation as successful. Otherwise it is recorded as failed.</summary>
+    /// <summary>
+    /// Counts the failure of a step that has no operation of its own, or that the library has cancelled after a time-out.
+    /// </summary>
+    public static void CountFailure(string name, CacheUse use)
+    {
+        CallCounts.AddFailure(use);
+        Metrics.CountOperation(name, "failed", use);
+    }
+
+    /// <summary>Marks the operation as successful. An operation that is given no result is not counted.</summary>
     public void Succeeded() => End(CallResult.Other, "ok");
 
     public void Found(bool isHit) => End(isHit ? CallResult.Hit : CallResult.Miss, isHit ? "hit" : "miss");
@@ -83,8 +94,8 @@ internal sealed class Operation : IDisposable
     public void Superseded() => End(CallResult.Other, "superseded");
 
     /// <summary>
-    /// Names the cause of a failure. The exception's message is left out, because it may contain a key. A cancellation is the caller's own,
-    /// and no failure: the library's time-outs throw other exceptions.
+    /// Names the cause of a failure. The exception's message is left out, because it may contain a key. A cancellation is no failure.
+    /// Where the library itself cancels a call, it uses <see cref="CountFailure"/>.
     /// </summary>
     public void Failed(Exception exception)
     {
@@ -107,7 +118,7 @@ internal sealed class Operation : IDisposable
         }
         else
         {
-            _errorType = errorType;
+            (_outcome, _errorType) = (CallResult.Failed, errorType);
         }
     }
 
@@ -133,15 +144,15 @@ internal sealed class Operation : IDisposable
 
     private void Record()
     {
-        if (_isCounted)
+        if (_isCounted && _outcome is { } outcome)
         {
-            if (_outcome == CallResult.Failed)
+            if (outcome == CallResult.Failed)
             {
                 CallCounts.AddFailure(_use);
             }
             else
             {
-                CallCounts.Add(_use, _outcome);
+                CallCounts.Add(_use, outcome);
             }
 
             Metrics.OperationEnded(_name, _result, _use, Stopwatch.GetElapsedTime(_startedAt));

@@ -287,9 +287,14 @@ internal sealed class HybridStore(
             await Tags.RemoveAsync(tags, cancellationToken).ConfigureAwait(false);
             operation?.Succeeded();
         }
-        catch (Exception exception) when (operation is not null)
+        catch (Exception exception)
         {
-            operation.Failed(exception);
+            operation?.Failed(exception);
+            if (exception is not OperationCanceledException)
+            {
+                Operation.CountFailure(Operation.RemoveByTag, Observer.Use);
+            }
+
             throw;
         }
     }

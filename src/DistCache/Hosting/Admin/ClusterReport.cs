@@ -48,8 +48,8 @@ public sealed class MemberReport
     public long? LimitBytes { get; internal init; }
 
     /// <summary>
-    /// How much of its room for entries is in use, from 0 to 1. Near 1 it evicts entries. That room is less than <see cref="LimitBytes"/>,
-    /// which also covers the local caches. Null for a client, and for release 0.5 or earlier.
+    /// How much of its room for entries is in use, from 0 to 1. Near 1 it evicts entries. That room includes a disk tier. In memory it is
+    /// less than <see cref="LimitBytes"/>, which also covers the local caches. Null for a client, and for release 0.5 or earlier.
     /// </summary>
     public double? Fullness { get; internal init; }
 

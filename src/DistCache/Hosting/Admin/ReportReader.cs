@@ -61,7 +61,7 @@ internal sealed class ReportReader(AdminLink link, string clusterName)
             Entries = status.Entries,
             UsedBytes = status.UsedBytes,
             LimitBytes = status.LimitBytes,
-            Fullness = status.EntryLimitBytes > 0 ? (double?)status.EntryBytes / status.EntryLimitBytes : null,
+            Fullness = status.Fullness,
             ImportingSlots = status.ImportingSlots,
             Details = details,
         };

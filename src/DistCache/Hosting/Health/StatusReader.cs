@@ -74,6 +74,7 @@ internal sealed class StatusReader(
             Admission = admission?.Answer,
             Troubles = eventsAfter is null ? null : Troubles.Read(),
             Problems = eventsAfter is null ? null : Problems.Read(),
+            Fullness = numbers.Fullness,
             EntryBytes = numbers.EntryBytes,
             EntryLimitBytes = numbers.EntryLimitBytes,
             Evictions = memory.Store.Statistics.EvictedForSize,

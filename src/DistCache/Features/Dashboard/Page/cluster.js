@@ -206,7 +206,7 @@ function drawMember(member, change, index, seconds) {
   cell('share', member.isClient ? 'client' : percent(member.share));
   if (!status) { for (let i = 0; i < 5; i++) row.append(make('td')); return row; }
   const { used, limit } = roomOf(status);
-  cell('memory', make('meter', undefined, { min: 0, max: limit, high: .9 * limit, value: used, 'aria-label': 'Memory' }), make('small', `${percent(used / limit)} of ${mebibytes(limit)}`));
+  cell('memory', make('meter', undefined, { min: 0, max: limit, high: status.fullness > .9 ? .9 * limit : limit, value: used, 'aria-label': 'Memory' }), make('small', `${percent(used / limit)} of ${mebibytes(limit)}`));
   cell('entries', count.format(status.entries), ...(status.pendingWrites ? [make('small', `${count.format(status.pendingWrites)} pending ${status.pendingWrites === 1 ? 'write' : 'writes'}`)] : []));
   cell('near copies', count.format(status.nearEntries), ...(status.nearHits ? [make('small', `${size(status.nearBytes)} · ${count.format(status.nearHits)} hits`)] : []));
   cell('operations', change ? `${number(change.operations / seconds)}/s` : '–', ...(status.locks ? [make('small', `${count.format(status.locks)} ${status.locks === 1 ? 'lock' : 'locks'} held`)] : []));

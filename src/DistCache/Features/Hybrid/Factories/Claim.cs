@@ -153,6 +153,7 @@ internal sealed class Claim
                     return false;
                 default:
                     operation?.Failed(outcome.ToString());
+                    Operation.CountFailure(Operation.Set, _store.Observer.Use);
                     return false;
             }
         }

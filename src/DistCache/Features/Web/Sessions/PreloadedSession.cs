@@ -226,7 +226,15 @@ internal sealed class PreloadedSession(
     private async Task RefreshAsync(CancellationToken cancellationToken)
     {
         using var timeout = new TimeLimit(ioTimeout, linked: cancellationToken);
-        await store.Cache.RefreshAsync(sessionKey, timeout.Token).ConfigureAwait(false);
+        try
+        {
+            await store.Cache.RefreshAsync(sessionKey, timeout.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            Operation.CountFailure(Operation.Refresh, CacheUse.DistributedCache);
+            throw;
+        }
     }
 
     [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "The Clear then applies, or its save fails.")]
@@ -294,6 +302,11 @@ internal sealed class PreloadedSession(
         }
         catch (Exception exception) when (!cancellationToken.IsCancellationRequested)
         {
+            if (exception is OperationCanceledException)
+            {
+                Operation.CountFailure(Operation.Set, CacheUse.DistributedCache);
+            }
+
             FirstFailure = _isFailureReported ? null : exception;
             _isFailureReported = true;
             throw;

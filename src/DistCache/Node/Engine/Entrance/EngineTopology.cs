@@ -43,6 +43,7 @@ internal sealed class EngineTopology(NodeContext context, EngineMemory memory, M
             memory.Store.Tier?.Statistics
         )
         {
+            Fullness = routing.IsClient ? null : memory.Store.Tier?.Fullness ?? (double)entries.Bytes / memory.Store.SizeLimit,
             EntryBytes = routing.IsClient ? 0 : entries.Bytes,
             EntryLimitBytes = routing.IsClient ? 0 : memory.Store.SizeLimit,
         };
