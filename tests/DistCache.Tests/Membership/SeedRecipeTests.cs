@@ -138,7 +138,7 @@ internal sealed class SeedRecipeTests
     }
 
     [TestCase("docs/operating/discovery.md", "TableSeeds<ShopContext>")]
-    [TestCase("docs/operating/app-service-and-ecs.md", "WEBSITE_PRIVATE_IP")]
+    [TestCase("docs/operating/platforms.md", "WEBSITE_PRIVATE_IP")]
     public void Documentation_OfARegistration_HasTheCodeThatIsTested(string page, string word)
     {
         var source = File.ReadLines(RepositoryRoot.Combine("tests/DistCache.ClusterTests/Discovery/TableSeedsNode.cs"));
