@@ -150,6 +150,7 @@ async Task UseWebFarmAsync(string one, string other)
     await GetAsync($"{one}/limited");
     using var refusal = await visitor.GetAsync($"{other}/limited", token);
     Expect("A rate limit", HttpStatusCode.TooManyRequests, refusal.StatusCode);
+    Expect("The startup probe", "This instance has met another instance.", await GetAsync($"{other}/started"));
     Expect("The health check", true, await GetAsync($"{one}/health") is "Healthy" or "Degraded");
 
     Task<string> GetAsync(string url) => visitor.GetStringAsync(url, token);
@@ -215,6 +216,7 @@ void AddFeatures(IServiceCollection services)
 
 static void MapPages(WebApplication application)
 {
+    application.UseDistCacheStartupProbe();
     application.UseAuthentication().UseAuthorization().UseRateLimiter().UseOutputCache().UseDistCacheSession();
     application.MapHub<GreetingHub>("/hub");
     application.MapDistCacheDashboard().RequireAuthorization();
