@@ -1,3 +1,4 @@
+using System.Reflection;
 using DistCache.Protocol;
 
 namespace DistCache.Tests.Protocol;
@@ -44,6 +45,18 @@ internal sealed class ValueBufferPoolTests
 
         Assert.That(ValueBufferPool.Rent(2 * Large).Length, Is.LessThan(8 * Large));
         Assert.That(ReferenceEquals(ValueBufferPool.Rent(8 * Large), large), Is.True);
+    }
+
+    [Test]
+    public void Return_WhileItsCounterWraps_KeepsTheLatestArray([Values(int.MaxValue, -1)] int uses)
+    {
+        var counter = typeof(ValueBufferPool).GetField("_next", BindingFlags.NonPublic | BindingFlags.Static)!;
+        counter.SetValue(null, counter.FieldType == typeof(int) ? uses : (object)unchecked((uint)uses));
+        byte[][] arrays = [.. Enumerable.Range(0, 12).Select(static i => new byte[Large + i])];
+
+        Array.ForEach(arrays, ValueBufferPool.Return);
+
+        Assert.That(ReferenceEquals(ValueBufferPool.Rent(arrays[^1].Length), arrays[^1]), Is.True);
     }
 
     [Test]

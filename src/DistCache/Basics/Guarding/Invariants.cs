@@ -16,7 +16,7 @@ internal static class Invariants
     /// <summary>A condition that calls, loops or allocates stands behind this check, so that production does not evaluate it.</summary>
     public static readonly bool AreChecked = Environment.GetEnvironmentVariable("DISTCACHE_INVARIANTS") == "1";
 
-    private static int _reports;
+    private static long _reports;
 
     /// <param name="holds">A condition that no input, no peer and no fault of the machine can make false; only a bug can.</param>
     /// <param name="invariant">What must hold, as a constant sentence.</param>

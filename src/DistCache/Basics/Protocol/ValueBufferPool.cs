@@ -29,7 +29,7 @@ internal static class ValueBufferPool
     [
         .. Enumerable.Range(0, Kept).Select(static _ => new WeakReference<byte[]?>(null)),
     ];
-    private static int _next;
+    private static uint _next;
 
     /// <summary>Returns an array of at least <paramref name="length"/> bytes, with undefined content.</summary>
     public static byte[] Rent(int length) =>
@@ -55,7 +55,7 @@ internal static class ValueBufferPool
         lock (Gate)
         {
             var place = Array.FindIndex(Spares, static spare => !spare.TryGetTarget(out _));
-            Spares[place >= 0 ? place : _next++ % Kept].SetTarget(array);
+            Spares[place >= 0 ? place : (int)(_next++ % Kept)].SetTarget(array);
         }
     }
 

@@ -34,14 +34,14 @@ internal sealed class RemovedTags
     private readonly ConcurrentDictionary<ulong, Removal> _removals = new();
     private Removal _any;
     private ulong _anyClock;
-    private int _removalCount;
+    private long _removalCount;
 
     public bool IsEmpty => RemovalCount == 0;
 
     /// <summary>
     /// A counter that grows with each removal. While it is unchanged, an object that was checked need not be checked again.
     /// </summary>
-    public int RemovalCount => Volatile.Read(ref _removalCount);
+    public long RemovalCount => Volatile.Read(ref _removalCount);
 
     /// <summary>The number of tags that are remembered individually. The dictionary's own <c>Count</c> would take all its locks.</summary>
     public int Count { get; private set; }

@@ -37,7 +37,7 @@ internal abstract record KeptObject(ConcurrentDictionary<string, KeptObject> Tab
     public Deadline TrustEnd { get; init; }
 
     /// <summary>The count of tag removals at the time when the object's tags were last found valid.</summary>
-    public int CheckedRemovals { get; set; }
+    public long CheckedRemovals { get; set; }
 
     /// <summary>It was used since <see cref="ObjectMemory"/> last looked at it.</summary>
     public bool IsUsed { get; set; }

@@ -11,7 +11,7 @@ internal sealed class ClusterTags(NodeContext context, DataPath data, StartGate 
     private readonly RemovedTags _removed = context.Store.Cleared.Tags;
 
     /// <summary>Grows with each removal of a tag that this node hears of.</summary>
-    public int RemovalCount => _removed.RemovalCount;
+    public long RemovalCount => _removed.RemovalCount;
 
     /// <summary>Makes all objects with these tags stale, on each member that answers. Waits until the node has joined.</summary>
     /// <exception cref="DistCacheUnavailableException">The node has stopped, or it cannot start and failed reads throw.</exception>

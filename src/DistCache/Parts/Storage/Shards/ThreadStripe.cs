@@ -21,7 +21,7 @@ internal sealed class ThreadStripe
 
     private static readonly Lock Numbers = new();
     private static readonly Stack<int> Free = new(Enumerable.Range(0, OwnCount).Reverse());
-    private static int _sharers;
+    private static uint _sharers;
     private static volatile int _usedCount;
 
     /// <summary>The thread's number plus 1; 0 before it has one.</summary>
@@ -72,7 +72,7 @@ internal sealed class ThreadStripe
         {
             if (!Free.TryPop(out var number))
             {
-                number = OwnCount + (_sharers++ % SharedCount);
+                number = OwnCount + (int)(_sharers++ % SharedCount);
             }
 
             _usedCount = Math.Max(_usedCount, number + 1);
