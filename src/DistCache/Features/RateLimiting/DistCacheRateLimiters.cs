@@ -75,6 +75,6 @@ public sealed class DistCacheRateLimiters
     private PartitionId IdOf(DistCacheRateLimit limit, string? partitionKey)
     {
         var id = PartitionId.Of(limit, partitionKey);
-        return id with { Hash = id.Hash ^ _tenantHash };
+        return id with { Hash = id.Hash ^ _tenantHash, LimitHash = id.LimitHash ^ (uint)_tenantHash };
     }
 }

@@ -87,7 +87,7 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
     {
         Decision? decision;
         Waiter? waiter = null;
-        var isFirst = false;
+        GuardedJob? asking = null;
         lock (_lock)
         {
             var now = Now;
@@ -95,18 +95,16 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
             decision = TryDecideLocked(count, now);
             if (decision is null)
             {
-                isFirst = _waiting is null;
-                _waiting ??= [];
+                // The list is stored last. If an allocation failed after that, all later callers would wait for a loop that never began.
+                asking = _waiting is null ? new GuardedJob(AskAsync) : null;
+                var waiting = _waiting ?? [];
                 waiter = new Waiter(count);
-                _waiting.Add(waiter);
+                waiting.Add(waiter);
+                _waiting = waiting;
             }
         }
 
-        if (isFirst)
-        {
-            new GuardedJob(AskAsync).Run();
-        }
-
+        asking?.Run();
         return decision is { } decided ? new(Record(decided)) : WaitAsync(waiter!, cancellationToken);
     }
 
@@ -218,7 +216,7 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
             // The wait for the node's start asks for no permits. Otherwise they would be taken later, for callers who have gone.
             var hasStarted =
                 source.HasStarted
-                || await source.TakeAsync(new(id.ToEntryKey(), id.Rate, id.Burst, Counts: [], Batch: 0, 0)).ConfigureAwait(false)
+                || await source.TakeAsync(new(id.ToEntryKey(), id.LabelledRate, id.Burst, Counts: [], Batch: 0, 0)).ConfigureAwait(false)
                     is not null;
             var (asking, request) = TakeRequest();
             bool hasMore;
@@ -253,11 +251,8 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
         var members = source.RecentMembers;
         lock (_lock)
         {
-            var asking = _waiting!;
-            asking.RemoveAll(static waiter => waiter.Task.IsCompleted);
-            var length = Math.Min(asking.Count, PermitRequest.MaximumCounts);
-            _waiting = asking[length..];
-            asking.RemoveRange(length, _waiting.Count);
+            _waiting!.RemoveAll(static waiter => waiter.Task.IsCompleted);
+            var asking = _waiting[..Math.Min(_waiting.Count, PermitRequest.MaximumCounts)];
 
             var batch = 0L;
             if (_recentCalls >= BusyCalls)
@@ -267,7 +262,11 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
             }
 
             var counts = asking.ConvertAll(static waiter => waiter.Count);
-            return (asking, new PermitRequest(id.ToEntryKey(), id.Rate, id.Burst, counts, (int)batch, 0));
+            var request = new PermitRequest(id.ToEntryKey(), id.LabelledRate, id.Burst, counts, (int)batch, 0);
+
+            // The callers leave the list last, so that the next run still finds them if an allocation has failed.
+            _waiting.RemoveRange(0, asking.Count);
+            return (asking, request);
         }
     }
 

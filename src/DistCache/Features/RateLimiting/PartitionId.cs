@@ -15,12 +15,28 @@ namespace DistCache.RateLimiting;
 /// <param name="Hash">The hash of the limit's name and the partition key. It alone identifies the bucket in the cluster.</param>
 /// <param name="Rate">The limit's rate. What a node remembers about a bucket is valid only for the same numbers.</param>
 /// <param name="Burst">The limit's burst.</param>
-internal readonly record struct PartitionId(UInt128 Hash, PermitRate Rate, int Burst)
+/// <param name="LimitHash">A hash of the limit's name and the tenant, without the partition key.</param>
+internal readonly record struct PartitionId(UInt128 Hash, PermitRate Rate, int Burst, uint LimitHash = 0)
 {
     private const int HashBytes = 16;
 
+    /// <summary>
+    /// The same rate, with permits and period multiplied by a factor that depends on the limit. The store divides the room for buckets by
+    /// their stored rates (<see cref="KeyTraits.Capped"/>), so this keeps a flood of one limit from filling the room of another limit with
+    /// the same numbers. A bucket has no field for its limit, because earlier releases need the same key and the same value length.
+    /// </summary>
+    public PermitRate LabelledRate
+    {
+        get
+        {
+            var largestFactor = Math.Min(int.MaxValue / Math.Max(Rate.Permits, 1), long.MaxValue / Rate.PeriodTicks);
+            var factor = 1 + (int)(LimitHash % largestFactor);
+            return new(Rate.Permits * factor, Rate.PeriodTicks * factor);
+        }
+    }
+
     public static PartitionId Of(DistCacheRateLimit limit, string? partitionKey) =>
-        new(limit.NameHash ^ HalfOfHash(partitionKey, start: 0), limit.Rate, limit.Burst);
+        new(limit.NameHash ^ HalfOfHash(partitionKey, start: 0), limit.Rate, limit.Burst, (uint)limit.NameHash);
 
     /// <summary>Names and keys use different halves of the hash, so that swapping a name and a key gives another bucket.</summary>
     public static UInt128 HashName(string name) => HalfOfHash(name, start: HashBytes);

@@ -58,7 +58,6 @@ internal sealed class StoreState : IDisposable
     private int _irreplaceableCount;
     private int _askedShard;
     private long _pinnedBytes;
-    private long _cappedBytes;
     private long _ranAt;
     private long _tombstonesStayUntil;
 
@@ -75,6 +74,7 @@ internal sealed class StoreState : IDisposable
     {
         (Time, _ranAt, _journal) = (time, time.GetUtcNow().ToUnixTimeMilliseconds(), journal);
         SizeLimit = sizeLimit;
+        Capped = new CappedRoom(sizeLimit);
         TombstoneLifetime = tombstoneLifetime;
         _confirmed = new uint[tombstoneLifetime > 0 ? Slot.Count : 0];
         Forgotten = tombstoneLifetime > 0 ? new ForgottenVersions(sizeLimit, protection) : null;
@@ -132,10 +132,7 @@ internal sealed class StoreState : IDisposable
     /// <summary>The number of <see cref="KeyTraits.Irreplaceable"/> entries in all shards.</summary>
     public int IrreplaceableCount => Volatile.Read(ref _irreplaceableCount);
 
-    /// <summary>The bytes of the <see cref="KeyTraits.Capped"/> entries in all shards.</summary>
-    public long CappedBytes => Volatile.Read(ref _cappedBytes);
-
-    public void CountCapped(long bytes) => Interlocked.Add(ref _cappedBytes, bytes);
+    public CappedRoom Capped { get; }
 
     public void CountPinned(ReadOnlySpan<byte> key, int sign, long bytes)
     {

@@ -25,8 +25,8 @@ internal static partial class Log
     [LoggerMessage(
         662,
         LogLevel.Warning,
-        "The member {Member} has no room for another partition of a rate limit. Partitions may take a tenth of its memory budget. "
-            + "This node allows each new partition 1/{Members} of its limit. Raise Memory.SizeLimit, or choose partition keys that "
+        "The member {Member} has no room for another partition of a rate limit. One limit may take up to a tenth of its memory budget. "
+            + "This node allows each new partition 1/{Members} of that limit. Raise Memory.SizeLimit, or choose partition keys that "
             + "clients cannot invent. Reported at most once a minute."
     )]
     public static partial void RateLimitMemoryFull(ILogger logger, string member, int members);

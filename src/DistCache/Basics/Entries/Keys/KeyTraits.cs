@@ -19,7 +19,10 @@ internal enum KeyTraits : ushort
     /// <summary>The entries are evicted only beyond <c>Memory.ProtectedShare</c>. Excludes <see cref="Capped"/>.</summary>
     Protected = 1 << 1,
 
-    /// <summary>The entries are evicted as usual. A node also refuses new ones while they take a tenth of its memory budget.</summary>
+    /// <summary>
+    /// The entries are small, and evicted as usual. Those whose values end with the same 12 bytes are a group. A node refuses new entries
+    /// of a group that is as large as what all groups leave of a fifth of its memory budget, so one group takes at most a tenth.
+    /// </summary>
     Capped = 1 << 2,
 
     /// <summary>

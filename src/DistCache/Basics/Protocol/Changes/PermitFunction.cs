@@ -10,7 +10,8 @@ namespace DistCache.Protocol;
 /// 8 bytes: the amount that was missing at the write   4 bytes: PermitRate.Permits   8 bytes: PermitRate.PeriodTicks
 /// </code>
 /// The value contains no date. The time since the write follows from the expiration, which travels between nodes as a duration. So a new
-/// leader computes the same amount, whatever its wall clock says.
+/// leader computes the same amount, whatever its wall clock says. The rate must come last, because it names the entry's group for
+/// <see cref="KeyTraits.Capped"/>.
 /// </summary>
 internal static class PermitFunction
 {

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Runtime.CompilerServices;
 using DistCache.Entries;
 
@@ -24,9 +25,6 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     /// The limit for new irreplaceable entries leaves room for a failover: if one of three nodes fails, the other two hold 50 % more.
     /// </summary>
     private const int NewIrreplaceablePercent = 5;
-
-    /// <summary>A node accepts no new <see cref="KeyTraits.Capped"/> entry while such entries take this share of its budget.</summary>
-    private const int CappedPercent = 10;
 
     /// <summary>
     /// Before anything is evicted for a value above a sixteenth of the budget, the writer checks that the value fits beside the protected
@@ -171,7 +169,7 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     /// </summary>
     private bool Fits(Shard shard, in EntryWrite write, Admission admission, long promisedBytes = 0)
     {
-        var room = RoomInKeySpace(write.Key, admission);
+        var room = RoomInKeySpace(write.Key, write.Value, admission);
         if (eviction == Eviction.None && admission != Admission.Restored && !KeySpaces.Has(write.Key, KeyTraits.AdmittedWhenFull))
         {
             var reserve = state.SizeLimit / (admission == Admission.New ? PartForOthers : PartForOthersBesideCopies);
@@ -193,16 +191,14 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
 
     /// <summary>The bytes that are left below the limit which the key's traits set.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private long RoomInKeySpace(ReadOnlySpan<byte> key, Admission admission)
+    private long RoomInKeySpace(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Admission admission)
     {
         if (KeySpaces.Has(key, KeyTraits.NeverEvicted))
         {
             return (state.SizeLimit * PinnedPercentFor(key, admission) / 100) - state.PinnedBytes;
         }
 
-        return admission == Admission.New && KeySpaces.Has(key, KeyTraits.Capped)
-            ? (state.SizeLimit * CappedPercent / 100) - state.CappedBytes
-            : long.MaxValue;
+        return admission == Admission.New && KeySpaces.Has(key, KeyTraits.Capped) ? state.Capped.RoomFor(value) : long.MaxValue;
     }
 
     private static int PinnedPercentFor(ReadOnlySpan<byte> key, Admission admission)

@@ -33,7 +33,7 @@ internal sealed class ShardTally(StoreState state, ShardEntries store, ShardCoun
             counters.PayloadBytes >= 0
                 && _largeBytes >= 0
                 && state.PinnedBytes >= 0
-                && state.CappedBytes >= 0
+                && state.Capped.Bytes >= 0
                 && state.IrreplaceableCount >= 0,
             "An entry gives back no more bytes than it was counted with."
         );
@@ -95,7 +95,9 @@ internal sealed class ShardTally(StoreState state, ShardEntries store, ShardCoun
         }
         else if (!header.Shape.IsTombstone && KeySpaces.Has(store.Index.KeyOf(handle), KeyTraits.Capped))
         {
-            state.CountCapped(sign * (long)header.Shape.TotalBytes);
+            var value =
+                sizeClass == _classes.LargeClass ? [] : _memory.Chunk(handle).Slice(header.Shape.ValueOffset, header.Shape.ValueLength);
+            state.Capped.Count(value, sign * (long)header.Shape.TotalBytes);
         }
 
         if (header.Shape.IsTombstone)

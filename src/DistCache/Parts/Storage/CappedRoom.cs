@@ -1,0 +1,48 @@
+using System.Buffers;
+using DistCache.Entries;
+
+namespace DistCache.Storage;
+
+/// <summary>
+/// Divides the room for <see cref="KeyTraits.Capped"/> entries among their groups. A group may grow while it is smaller than what is left
+/// of the room. So one flooded group takes half of the room, two take a third each, and there is always some left for a smaller group.
+/// Thread-safe.
+/// </summary>
+internal sealed class CappedRoom(long sizeLimit)
+{
+    /// <summary>The length of the end of a value that names the entry's group.</summary>
+    private const int LabelBytes = 12;
+
+    /// <summary>Labels are hashed to this many counters, which take 32 KiB. Labels with the same counter are one group.</summary>
+    private const int Groups = 4_096;
+
+    /// <summary>The most that one group can take, which is half of the room.</summary>
+    private readonly long _groupLimit = sizeLimit / 10;
+
+    private readonly long[] _groupBytes = new long[Groups];
+    private long _chargedBytes;
+    private long _bytes;
+
+    /// <summary>The bytes of all capped entries.</summary>
+    public long Bytes => Volatile.Read(ref _bytes);
+
+    /// <summary>The bytes by which the group of this value may grow.</summary>
+    public long RoomFor(in ReadOnlySequence<byte> value)
+    {
+        var group = GroupOf(value.IsSingleSegment ? value.FirstSpan : value.ToArray());
+        return _groupLimit - ((Volatile.Read(ref _chargedBytes) + Volatile.Read(ref _groupBytes[group])) / 2);
+    }
+
+    /// <summary>Counts an entry in, or with negative bytes out.</summary>
+    public void Count(ReadOnlySpan<byte> value, long bytes)
+    {
+        Interlocked.Add(ref _bytes, bytes);
+        var after = Interlocked.Add(ref _groupBytes[GroupOf(value)], bytes);
+
+        // Copies are never refused, so a group outgrows its limit when the cluster shrinks. The other groups do not pay for that.
+        Interlocked.Add(ref _chargedBytes, Math.Min(after, _groupLimit) - Math.Min(after - bytes, _groupLimit));
+    }
+
+    private static int GroupOf(ReadOnlySpan<byte> value) =>
+        (int)(StableHash.Mix(StableHash.Compute(value[Math.Max(0, value.Length - LabelBytes)..])) % Groups);
+}
