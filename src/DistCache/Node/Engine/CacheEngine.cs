@@ -29,7 +29,8 @@ internal sealed class CacheEngine : IDisposable
         var silent = new SilentOwners(absent, seams.Clock, time);
         var routing = new RoutingManager(seams.Self, departed, absent, silent, new(seams.Clock), replication.ReplicaCount, logger);
         Membership = new MembershipLink(routing, seams.Time);
-        var peerClient = new PeerClient(seams.Transport, time, replication.Timeouts, Membership.ExchangeAsync);
+        var peerTags = new PeerTags(() => routing.Members, logger);
+        var peerClient = new PeerClient(seams.Transport, time, replication.Timeouts, peerTags, Membership.ExchangeAsync);
         var pauseDetector = new PauseDetector(routing, departed, time, seams.ActivityTime, replication.Timeouts, tasks);
         Context = new NodeContext(routing, Memory.Store, peerClient, tasks, seams.Clock, time, replication, logger)
         {

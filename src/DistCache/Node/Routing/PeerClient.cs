@@ -18,11 +18,13 @@ namespace DistCache.Routing;
 /// <param name="transport">Carries the requests.</param>
 /// <param name="time">The clock.</param>
 /// <param name="timeouts">Says which replies are slow.</param>
+/// <param name="tags">Names the members in metrics.</param>
 /// <param name="exchangeMembers">Exchanges the members with a node whose slot map differs. The task completes when this is done.</param>
 internal sealed class PeerClient(
     IPeerTransport transport,
     TimeProvider time,
     Timeouts timeouts,
+    PeerTags tags,
     Func<PeerAddress, CancellationToken, ValueTask> exchangeMembers
 )
 {
@@ -51,6 +53,8 @@ internal sealed class PeerClient(
 
     /// <summary>A member answered a request.</summary>
     public event Action<NodeName>? Heard;
+
+    public PeerTags Tags => tags;
 
     public OverloadDetector Overload { get; } = new(time, timeouts);
 
@@ -128,7 +132,7 @@ internal sealed class PeerClient(
         var duration = time.GetElapsedTime(startedAt);
         if (Metrics.ArePeersObserved)
         {
-            Metrics.PeerAnswered(to.Name.ToString(), duration);
+            Metrics.PeerAnswered(tags.Of(to.Name), duration);
         }
 
         if (channel == PeerChannel.Data)

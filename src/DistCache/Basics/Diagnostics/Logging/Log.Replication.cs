@@ -131,4 +131,12 @@ internal static partial class Log
             + "Give all servers the same Memory.SizeLimit, with room for all entries."
     )]
     public static partial void MovedEntriesRefused(ILogger logger, long count);
+
+    [LoggerMessage(
+        323,
+        LogLevel.Information,
+        "In this node's metrics, the member {Member} has the tag peer=\"{Alias}\", because the tag has the names of {Count} departed "
+            + "members already."
+    )]
+    public static partial void PeerAliasAssigned(ILogger logger, NodeName member, string alias, int count);
 }

@@ -145,7 +145,7 @@ internal sealed class StalledOwners(
                 return;
             }
 
-            Metrics.OwnerPassedOver(member.Name.ToString());
+            Metrics.OwnerPassedOver(context.PeerClient.Tags.Of(member.Name));
             watch.PassOver(until);
             while (
                 await IsStillStalledAsync(member).ConfigureAwait(false)
