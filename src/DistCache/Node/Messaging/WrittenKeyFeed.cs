@@ -107,6 +107,12 @@ internal sealed class WrittenKeyFeed(NodeContext context)
         {
             if (watches)
             {
+                // A node that writes nothing has no other occasion to forget.
+                if (!_watchers.ContainsKey(member))
+                {
+                    ForgetFormerWatchersLocked();
+                }
+
                 _watchers[member] = context.SystemTime.GetTimestamp();
                 _isWatched = true;
             }
@@ -168,11 +174,7 @@ internal sealed class WrittenKeyFeed(NodeContext context)
     {
         lock (_lock)
         {
-            foreach (var (member, _) in _watchers.Where(watcher => context.SystemTime.GetElapsedTime(watcher.Value) > WatchLease).ToArray())
-            {
-                _watchers.Remove(member);
-            }
-
+            ForgetFormerWatchersLocked();
             if (_watchers.Count == 0)
             {
                 _isWatched = false;
@@ -197,6 +199,14 @@ internal sealed class WrittenKeyFeed(NodeContext context)
                 new KeysChangedRequest(context.Routing.Current.View.Self.Record.Identity, ++_number, keys, prefixes),
                 [.. _watchers.Keys]
             );
+        }
+    }
+
+    private void ForgetFormerWatchersLocked()
+    {
+        foreach (var (member, _) in _watchers.Where(watcher => context.SystemTime.GetElapsedTime(watcher.Value) > WatchLease).ToArray())
+        {
+            _watchers.Remove(member);
         }
     }
 

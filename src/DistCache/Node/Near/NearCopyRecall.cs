@@ -53,6 +53,9 @@ internal sealed class NearCopyRecall(
                 announcement.Told.Remove(gone);
                 agreement.Forget(gone);
             }
+
+            // A member that departs together with a change of the slot map is in no later announcement.
+            agreement.ForgetAllBut(_announcement!.Told);
         }
 
         foreach (var member in others)
@@ -71,6 +74,11 @@ internal sealed class NearCopyRecall(
             if (_skipped.TryGetValue(identity, out var last) && _time.GetElapsedTime(last.At) < _timeouts.LeaseBanRenewal)
             {
                 return last.Done;
+            }
+
+            foreach (var (over, _) in _skipped.Where(skip => _time.GetElapsedTime(skip.Value.At) >= _timeouts.LeaseBanRenewal))
+            {
+                _skipped.Remove(over);
             }
 
             done = new TaskCompletionSource();

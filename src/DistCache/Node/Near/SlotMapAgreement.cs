@@ -7,12 +7,15 @@ namespace DistCache.Near;
 /// Knows which slot map each member has announced. Leases exist only while all servers have announced the same one. Otherwise two nodes may
 /// lead the same slot, and a write at one of them would not invalidate the near copies from the other.
 /// </summary>
-internal sealed class SlotMapAgreement(PeerClient peerClient)
+internal sealed class SlotMapAgreement(PeerClient peerClient, TimeProvider time)
 {
+    /// <summary>An announcement may arrive before the gossip about its sender. It is kept for at least this time.</summary>
+    public static readonly TimeSpan StrangerLifetime = TimeSpan.FromMinutes(1);
+
     private readonly Lock _lock = new();
 
     /// <summary>The last announcement of each member.</summary>
-    private readonly Dictionary<NodeIdentity, (ulong Number, ulong SlotMapHash)> _announced = [];
+    private readonly Dictionary<NodeIdentity, (ulong Number, ulong SlotMapHash, long At)> _announced = [];
 
     private volatile RoutingSnapshot? _agreed;
 
@@ -27,7 +30,7 @@ internal sealed class SlotMapAgreement(PeerClient peerClient)
             // A late message must not replace a later announcement.
             if (!_announced.TryGetValue(member, out var last) || last.Number < number)
             {
-                _announced[member] = (number, slotMapHash);
+                _announced[member] = (number, slotMapHash, time.GetTimestamp());
                 _agreed = null;
                 return true;
             }
@@ -50,6 +53,21 @@ internal sealed class SlotMapAgreement(PeerClient peerClient)
         lock (_lock)
         {
             _announced.Remove(member);
+        }
+    }
+
+    /// <summary>Forgets the old announcements of all other nodes. The caller must ask such a node again if it becomes a member.</summary>
+    public void ForgetAllBut(IReadOnlySet<NodeIdentity> members)
+    {
+        lock (_lock)
+        {
+            foreach (var (member, last) in _announced)
+            {
+                if (!members.Contains(member) && time.GetElapsedTime(last.At) >= StrangerLifetime)
+                {
+                    _announced.Remove(member);
+                }
+            }
         }
     }
 

@@ -267,6 +267,7 @@ internal sealed class WarmStart(
     /// <summary>Warns of members without a persistence folder, once for each member.</summary>
     private void WarnOfMissingFolders()
     {
+        _withoutFolder.RemoveWhere(name => context.Routing.Members.Find(name) is null);
         string[] names =
         [
             .. context

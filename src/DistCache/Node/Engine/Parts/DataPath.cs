@@ -34,6 +34,8 @@ internal sealed class DataPath
 
     public HeldLeases HeldLeases => _near.Leases;
 
+    public SlotMapAgreement Agreement => _near.Agreement;
+
     public NearCopyRecall NearRecall => _near.Recall;
 
     public NearCopyDirectory NearDirectory => _near.Directory;

@@ -8,7 +8,7 @@ internal sealed class NearCaching
 {
     public NearCaching(NodeContext context, NearOptions options, EngineMemory memory)
     {
-        Agreement = new SlotMapAgreement(context.PeerClient);
+        Agreement = new SlotMapAgreement(context.PeerClient, context.Time);
         OwnLease = new NodeLease(context);
         Stamps = new LeaseStamps(context, Agreement);
         Interruptions = new Interruptions(context, Stamps, OwnLease);
