@@ -26,6 +26,8 @@ internal static class HeapShortage
     public static void Prepare()
     {
         GC.KeepAlive(new ConcurrentDictionary<string, string>().ToArray());
+        GC.KeepAlive(Comparer<long>.Default);
+        GC.KeepAlive(Comparer<ulong>.Default);
         GC.KeepAlive(Task.FromException(new InvalidOperationException()).Exception);
 
         // Kestrel's timer thread logs its own failures with this method.

@@ -191,7 +191,13 @@ internal sealed class NearCopyRecall(
             request.Number == 0
                 ? Task.WhenAll(Task.Delay(_timeouts.LeaseAtPrimary, _time), InterruptSilentAsync(others, answers))
                 : WaitForSpellsAsync(others, answers);
-        await Task.WhenAny(Task.WhenAll(answers), leasesEnded).ConfigureAwait(false);
+        var ended = await Task.WhenAny(Task.WhenAll(answers), leasesEnded).ConfigureAwait(false);
+        if (ended.Exception?.InnerException is OutOfMemoryException)
+        {
+            // A wait that has failed proves nothing about the near copies, so the job must run again.
+            await ended.ConfigureAwait(false);
+        }
+
         done.SetResult();
     }
 
@@ -230,7 +236,7 @@ internal sealed class NearCopyRecall(
     private IEnumerable<Member> SilentHolders(Member[] members, Task[] answers) =>
         members.Where(
             (member, index) =>
-                !answers[index].IsCompleted
+                !answers[index].IsCompletedSuccessfully
                 && (_peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Registrations) ?? _timeouts.AllowsRegistrations)
         );
 

@@ -1,3 +1,4 @@
+using System.Runtime.ExceptionServices;
 using DistCache.Protocol;
 using Microsoft.Extensions.Caching.Hybrid;
 
@@ -95,8 +96,11 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
     : Flight(request.Scope, request.Key, request.Settings.Flags, request.Tags)
 {
     private readonly CancellationTokenSource _abandoned = new();
-    private readonly TaskCompletionSource<Made<T>> _made = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<Made<T>?> _made = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _callers = 1;
+
+    /// <summary>The failure of a flight whose result is null. Failing a task needs memory, and without it the task never ends.</summary>
+    private OutOfMemoryException? _shortage;
 
     public override bool HasCallers => Volatile.Read(ref _callers) > 0;
 
@@ -117,6 +121,13 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
             var made = await (IsRefresh ? maker.RefreshAsync(held!.Value) : maker.FindOrMakeAsync(held, isKnown)).ConfigureAwait(false);
             End();
             _made.SetResult(made);
+        }
+        catch (OutOfMemoryException exception)
+        {
+            (_shortage, IsVoid) = (exception, firstCaller.IsCancellationRequested);
+            Close();
+            _made.SetResult(null);
+            End();
         }
         catch (Exception exception)
         {
@@ -162,7 +173,16 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
     {
         try
         {
-            return await Scope.Store.Time.Rejoin(_made.Task).WaitAsync(limit, Scope.Store.Time, cancellationToken).ConfigureAwait(false);
+            var made = await Scope
+                .Store.Time.Rejoin(_made.Task)
+                .WaitAsync(limit, Scope.Store.Time, cancellationToken)
+                .ConfigureAwait(false);
+            if (made is null)
+            {
+                ExceptionDispatchInfo.Throw(_shortage!);
+            }
+
+            return made;
         }
         catch (TimeoutException exception) when (_made.Task.Exception?.InnerException != exception)
         {

@@ -36,6 +36,15 @@ internal sealed class FlightTable
 
     public void Remove(Flight flight)
     {
+        // The usual case allocates nothing, so that a flight can end while the heap is full.
+        if (Of(flight.Key) is not [var only] alone || only != flight || !_flights.TryRemove(new(flight.Key, alone)))
+        {
+            RemoveAmongOthers(flight);
+        }
+    }
+
+    private void RemoveAmongOthers(Flight flight)
+    {
         while (true)
         {
             var present = Of(flight.Key);

@@ -20,6 +20,24 @@ internal sealed class PendingChange(ChangeRequest request) : TaskCompletionSourc
     /// wait for this end.
     /// </summary>
     public Task? EndOfTurn { get; init; }
+
+    /// <summary>Gives the caller the reply or the failure. A full heap must not keep the key's next batch from running.</summary>
+    public void End(Exception? failure)
+    {
+        try
+        {
+            _ = failure switch
+            {
+                null => TrySetResult(Reply!),
+                OperationCanceledException => TrySetCanceled(),
+                _ => TrySetException(failure),
+            };
+        }
+        catch (OutOfMemoryException exception)
+        {
+            FailureLog.Shared.Report(nameof(ChangeLeader), exception);
+        }
+    }
 }
 
 /// <summary>Lets a higher layer order the callers that compete for a key, before their requests join a batch.</summary>
@@ -56,8 +74,8 @@ internal sealed class ChangeLeader(
     /// </summary>
     private readonly RecentVersions<Task<ChangeReply>> _recentAtomicOnly = new();
 
-    /// <summary>The keys with a running batch, each with the changes that wait for that batch to end.</summary>
-    private readonly Dictionary<string, List<PendingChange>> _waiting = [];
+    /// <summary>The keys with a running batch, each with the batches that wait for that batch to end.</summary>
+    private readonly Dictionary<string, List<List<PendingChange>>> _waiting = [];
 
     /// <summary>Makes a change for a caller on another node, once. A request that arrives again gets the same reply.</summary>
     /// <param name="from">The caller's node.</param>
@@ -129,26 +147,38 @@ internal sealed class ChangeLeader(
     private Task<ChangeReply> RunAsync(PendingChange change)
     {
         var key = Encoding.Latin1.GetString(change.Request.Key.Span);
+        List<PendingChange> first;
         lock (_lock)
         {
             if (_waiting.TryGetValue(key, out var waiting))
             {
-                waiting.Add(change);
+                // The turn of a commit is a batch of its own.
+                if (change.EndOfTurn is null && waiting is [.., [{ EndOfTurn: null }, ..] last])
+                {
+                    last.Add(change);
+                }
+                else
+                {
+                    waiting.Add([change]);
+                }
+
                 return change.Task;
             }
 
+            // No allocation may fail between marking the key and running its batch.
+            first = [change];
             _waiting.Add(key, []);
         }
 
-        _ = RunAllAsync(key, [change]);
+        _ = RunAllAsync(key, first);
         return change.Task;
     }
 
     [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
-    private async Task RunAllAsync(string key, List<PendingChange> batch)
+    private async Task RunAllAsync(string key, List<PendingChange>? batch)
     {
         runningWrites.Begin();
-        while (batch.Count > 0)
+        while (batch is not null)
         {
             Exception? failure = null;
             try
@@ -169,41 +199,28 @@ internal sealed class ChangeLeader(
             }
 
             var done = batch;
-            lock (_lock)
-            {
-                batch = _waiting[key];
-                if (batch.Count == 0)
-                {
-                    _waiting.Remove(key);
-                    runningWrites.End();
-                }
-                else if (batch.FindIndex(static change => change.EndOfTurn is not null) is >= 0 and var turn)
-                {
-                    // The turn of a commit is a batch of its own.
-                    var count = Math.Max(1, turn);
-                    (batch, _waiting[key]) = (batch[..count], batch[count..]);
-                }
-                else
-                {
-                    _waiting[key] = [];
-                }
-            }
-
+            batch = TakeNextBatch(key);
             foreach (var change in done)
             {
-                if (failure is OperationCanceledException)
-                {
-                    change.TrySetCanceled();
-                }
-                else if (failure is not null)
-                {
-                    change.TrySetException(failure);
-                }
-                else
-                {
-                    change.TrySetResult(change.Reply!);
-                }
+                change.End(failure);
             }
+        }
+    }
+
+    /// <summary>Allocates nothing, because a failure here would block the key until the process ends.</summary>
+    private List<PendingChange>? TakeNextBatch(string key)
+    {
+        lock (_lock)
+        {
+            if (_waiting[key] is [var next, ..] batches)
+            {
+                batches.RemoveAt(0);
+                return next;
+            }
+
+            _waiting.Remove(key);
+            runningWrites.End();
+            return null;
         }
     }
 }
