@@ -69,21 +69,36 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
         }
     }
 
+    /// <summary>The wait allocates nothing, and a full heap never fails this task: .NET would end the process in the attempt.</summary>
     private async Task RunAsync()
     {
+        using var timer = new PeriodicTimer(Interval, time);
+        using var stop = _stopping.Token.OnCancel(timer.Dispose);
         (ImmutableArray<Member> Members, object? Epoch) seen = default;
         for (var round = 0; !_stopping.IsCancellationRequested; round++)
         {
-            if (
-                abandoned.Situation is var situation
-                && (situation != seen || round % (_missing.Count > 0 ? RoundsPerScanWhileMissing : RoundsPerScan) == 0)
-            )
+            try
             {
-                seen = situation;
-                await PassOnAsync(FinishAbandoned(isLeaving: false)).ConfigureAwait(false);
+                if (
+                    !HeapShortage.Lasts()
+                    && abandoned.Situation is var situation
+                    && (situation != seen || round % (_missing.Count > 0 ? RoundsPerScanWhileMissing : RoundsPerScan) == 0)
+                )
+                {
+                    seen = situation;
+                    await PassOnAsync(FinishAbandoned(isLeaving: false)).ConfigureAwait(false);
+                }
+            }
+            catch (OutOfMemoryException exception)
+            {
+                seen = default;
+                FailureLog.Shared.Report(nameof(SourceRecovery), exception);
             }
 
-            await time.DelayAsync(Interval, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!await timer.WaitForNextTickAsync().ConfigureAwait(false))
+            {
+                return;
+            }
         }
     }
 
