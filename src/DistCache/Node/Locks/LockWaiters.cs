@@ -43,6 +43,13 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
     /// <summary>A longer wait takes several sleeps, because a timer cannot be set to any length.</summary>
     private static readonly TimeSpan LongestSleep = TimeSpan.FromHours(1);
 
+    /// <summary>
+    /// New callers begin a new line if the first waiter has not asked for so long. On a full heap, the runtime can drop a call without
+    /// running its <c>finally</c>, and the lock would stay unavailable on this node. The waiters of a line that was only slow go on
+    /// polling.
+    /// </summary>
+    private static readonly TimeSpan LongestSilence = TimeSpan.FromMinutes(1);
+
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Line> _lines = [];
 
@@ -52,13 +59,19 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
         var name = Encoding.Latin1.GetString(key);
         lock (_lock)
         {
-            var line = _lines.GetValueOrDefault(name) ?? (_lines[name] = new Line(name));
+            var line =
+                _lines.TryGetValue(name, out var known) && time.GetElapsedTime(known.AskedAt) < LongestSilence
+                    ? known
+                    : new Line(name) { AskedAt = time.GetTimestamp() };
             var waiter = new Waiter(line, clock.Next(), beganAt, waitAtMost)
             {
                 HasHeard = line.IsAnswered,
                 Cancellation = cancellationToken,
             };
             line.Waiters.AddLast(waiter.Place);
+
+            // Stored last, so that a failed allocation leaves no line without a waiter.
+            _lines[name] = line;
             return waiter;
         }
     }
@@ -144,11 +157,11 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             var line = waiter.Line;
             var wasFirst = line.Waiters.First == waiter.Place;
             line.Waiters.Remove(waiter.Place);
-            if (line.Waiters.First is null)
+            if (line.Waiters.First is null && _lines.GetValueOrDefault(line.Name) == line)
             {
                 _lines.Remove(line.Name);
             }
-            else if (wasFirst)
+            else if (wasFirst && line.Waiters.First is not null)
             {
                 // The request that took the lock has told the leader of the next waiter, if there was one at that time.
                 line.MustAsk |= !(hasLock && line.IsQueued && waiter.NextTicket != NoTicket);
