@@ -48,7 +48,7 @@ internal sealed class FloodTests
         Assert.That(stores.Select(static store => store.Memory!.Capped.Bytes), Is.All.InRange(0.099 * Budget, 0.12 * Budget));
         Assert.That(CountEntries(), Is.InRange(0.8 * before, 0.92 * before));
 
-        await FloodAsync("third", 30_000, Resets);
+        await FloodAsync("third", 50_000, Resets);
         Assert.That(
             (await CountAsync(SignIns, "eve"), await CountAsync(Resets, "eve"), await CountAsync(Exports, "eve")),
             Is.EqualTo((2, 2, 9))

@@ -8,20 +8,20 @@ internal sealed class CappedRoomTests
     private const int EntryBytes = 100;
 
     [Test]
-    public void Floods_OneAfterAnother_EachTakeHalfOfWhatIsLeft()
+    public void Floods_OneAfterAnother_CostOthersRoomOnlyFromTheSecondOn()
     {
         var room = new CappedRoom(Budget);
 
-        Assert.That((Flood(room, 1), Flood(room, 2), Flood(room, 3), Flood(room, 1)), Is.EqualTo((100_000, 50_000, 25_000, 0)));
+        Assert.That((Flood(room, 1), Flood(room, 2), Flood(room, 3), Flood(room, 1)), Is.EqualTo((100_000, 100_000, 50_000, 0)));
     }
 
     [Test]
     public void Group_ThatCopiesHaveGrownBeyondItsLimit_CostsOthersNoMore()
     {
         var room = new CappedRoom(Budget);
-        room.Count([1], Budget / 2);
+        room.Count([1], Budget / 4);
 
-        Assert.That((Flood(room, 1), Flood(room, 2)), Is.EqualTo((0, 50_000)));
+        Assert.That((Flood(room, 1), Flood(room, 2)), Is.EqualTo((0, 100_000)));
     }
 
     [Test]
@@ -33,6 +33,28 @@ internal sealed class CappedRoomTests
         room.Count([1], -Budget / 4);
 
         Assert.That((room.Bytes, Flood(room, 2)), Is.EqualTo((0, 100_000)));
+    }
+
+    [Test]
+    public void SmallGroup_BesideManyFloods_StillHasRoom()
+    {
+        var room = new CappedRoom(Budget);
+
+        Assert.That(Enumerable.Range(1, 30).Select(label => Flood(room, (byte)label)).ToArray(), Has.All.AtLeast(2_000));
+    }
+
+    [Test]
+    public void Entries_ThatChangeTheirGroup_StopAtTheCeiling()
+    {
+        var room = new CappedRoom(Budget);
+        for (var round = 0; round < 20; round++)
+        {
+            var bytes = Flood(room, 1);
+            room.Count([1], -bytes);
+            room.Count([2], bytes);
+        }
+
+        Assert.That(room.Bytes, Is.EqualTo(400_000));
     }
 
     private static int Flood(CappedRoom room, byte label)

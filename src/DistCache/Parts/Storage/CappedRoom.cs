@@ -4,9 +4,9 @@ using DistCache.Entries;
 namespace DistCache.Storage;
 
 /// <summary>
-/// Divides the room for <see cref="KeyTraits.Capped"/> entries among their groups. A group may grow while it is smaller than what is left
-/// of the room. So one flooded group takes half of the room, two take a third each, and there is always some left for a smaller group.
-/// Thread-safe.
+/// Divides the room for <see cref="KeyTraits.Capped"/> entries among their groups. A group may take a tenth of the budget, and may grow
+/// while it is smaller than what all groups leave of three tenths. So one flooded group takes nothing from another group. A very small
+/// group may grow even beside many flooded groups. Thread-safe.
 /// </summary>
 internal sealed class CappedRoom(long sizeLimit)
 {
@@ -16,8 +16,16 @@ internal sealed class CappedRoom(long sizeLimit)
     /// <summary>Labels are hashed to this many counters, which take 32 KiB. Labels with the same counter are one group.</summary>
     private const int Groups = 4_096;
 
-    /// <summary>The most that one group can take, which is half of the room.</summary>
+    /// <summary>The most that one group can take.</summary>
     private readonly long _groupLimit = sizeLimit / 10;
+
+    private readonly long _sharedLimit = 3 * sizeLimit / 10;
+
+    /// <summary>What a group gets when the shared room is used up.</summary>
+    private readonly long _groupFloor = sizeLimit / 500;
+
+    /// <summary>No group grows beyond this total. A rewritten entry can change its group, and so escape the other limits.</summary>
+    private readonly long _ceiling = 4 * sizeLimit / 10;
 
     private readonly long[] _groupBytes = new long[Groups];
     private long _chargedBytes;
@@ -30,7 +38,9 @@ internal sealed class CappedRoom(long sizeLimit)
     public long RoomFor(in ReadOnlySequence<byte> value)
     {
         var group = GroupOf(value.IsSingleSegment ? value.FirstSpan : value.ToArray());
-        return _groupLimit - ((Volatile.Read(ref _chargedBytes) + Volatile.Read(ref _groupBytes[group])) / 2);
+        var used = Volatile.Read(ref _groupBytes[group]);
+        var share = Math.Min(_groupLimit - used, (_sharedLimit - Volatile.Read(ref _chargedBytes) - used) / 2);
+        return Math.Min(Math.Max(share, _groupFloor - used), _ceiling - Bytes);
     }
 
     /// <summary>Counts an entry in, or with negative bytes out.</summary>

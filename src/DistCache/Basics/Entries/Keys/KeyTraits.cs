@@ -21,7 +21,7 @@ internal enum KeyTraits : ushort
 
     /// <summary>
     /// The entries are small, and evicted as usual. Those whose values end with the same 12 bytes are a group. A node refuses new entries
-    /// of a group that is as large as what all groups leave of a fifth of its memory budget, so one group takes at most a tenth.
+    /// of a group that takes a tenth of its memory budget, and sooner if several groups are large.
     /// </summary>
     Capped = 1 << 2,
 
