@@ -32,6 +32,7 @@ internal sealed class PeerTagsTests
         }
 
         Assert.That(used, Has.Count.AtMost(PeerTags.MaximumDepartedNames + (2 * present.Length)));
+        Assert.That(tags.Of(NodeName.Parse("n0500")), Is.EqualTo("#departed"));
         Assert.That(logger.LatestRecord.Message, Does.Contain($"n1002 has the tag peer=\"{present[^1]}\""));
     }
 
