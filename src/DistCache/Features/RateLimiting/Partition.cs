@@ -235,7 +235,11 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
                 throw;
             }
 
-            asking.ForEach(static waiter => waiter.TrySetResult(waiter.Decision));
+            foreach (var waiter in asking)
+            {
+                waiter.TrySetResult(waiter.Decision);
+            }
+
             if (!hasMore)
             {
                 return;

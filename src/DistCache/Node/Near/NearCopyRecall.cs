@@ -85,16 +85,20 @@ internal sealed class NearCopyRecall(
             _skipped[identity] = (_time.GetTimestamp(), done.Task);
         }
 
-        // This node may have near copies from that primary too.
-        var startedAt = _time.GetTimestamp();
-        var recall = new RecallRequest(Number: 0, routing.SlotMap.Hash, identity);
-        leases.Recall(routing.View.Self.Record.Identity, recall);
-        new GuardedJob(() =>
-            EndAsync(done, [.. routing.LiveMembers.Where(member => !routing.IsSelf(member) && member != primary)], recall, () =>
-                _time.GetElapsedTime(startedAt) < _timeouts.LeaseBanRenewal
-            )
-        ).Run();
+        new GuardedJob(RecallAsync).Run();
         return done.Task;
+
+        // After a failed allocation the job runs again, and must then take its full time again.
+        Task RecallAsync()
+        {
+            var startedAt = _time.GetTimestamp();
+            var recall = new RecallRequest(Number: 0, routing.SlotMap.Hash, identity);
+
+            // This node may have near copies from that primary too.
+            leases.Recall(routing.View.Self.Record.Identity, recall);
+            Member[] others = [.. routing.LiveMembers.Where(member => !routing.IsSelf(member) && member != primary)];
+            return EndAsync(done, others, recall, () => _time.GetElapsedTime(startedAt) < _timeouts.LeaseBanRenewal);
+        }
     }
 
     /// <summary>Answers another member's announcement with this node's own.</summary>
@@ -192,10 +196,10 @@ internal sealed class NearCopyRecall(
                 ? Task.WhenAll(Task.Delay(_timeouts.LeaseAtPrimary, _time), InterruptSilentAsync(others, answers))
                 : WaitForSpellsAsync(others, answers);
         var ended = await Task.WhenAny(Task.WhenAll(answers), leasesEnded).ConfigureAwait(false);
-        if (ended.Exception?.InnerException is OutOfMemoryException)
+        if (answers.Append(ended).FirstOrDefault(static task => task.Exception?.InnerException is OutOfMemoryException) is { } failed)
         {
             // A wait that has failed proves nothing about the near copies, so the job must run again.
-            await ended.ConfigureAwait(false);
+            await failed.ConfigureAwait(false);
         }
 
         done.SetResult();
