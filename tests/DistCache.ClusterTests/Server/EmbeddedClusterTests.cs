@@ -212,6 +212,23 @@ internal sealed class EmbeddedClusterTests : ServerTest
         Assert.That(await RunAsync($"status {Peers}"), Does.Contain("Health:  Healthy").And.Match(@"(9\d|100)%\s*$"));
     }
 
+    [Test]
+    [Category("Extended")]
+    public async Task Keys_ByAPatternBesideRelease05_FindsAFewKeys_AndNamesTheOldServerAmongMany()
+    {
+        await using var cluster = CreateCluster(2);
+        await cluster.StartAsync(0, await ReleasedNode.GetProgramAsync("0.5"));
+        await cluster.StartAsync(1);
+        await cluster.WaitUntilAgreedAsync();
+        await RunAsync($"may-stop {Peers} --wait 5m");
+        await cluster[0].SetAsync([.. Enumerable.Range(0, 200).Select(static i => $"{(i < 30 ? "few" : "many")}:{i}")], "value");
+
+        var (few, many) = (await RunForJsonAsync($"keys few:?? {Peers}"), await RunForJsonAsync($"keys many:* {Peers}"));
+
+        Assert.That((few["keys"]!.AsArray().Count, few["unfinishedServers"]!.AsArray().Count), Is.EqualTo((20, 0)));
+        Assert.That(many["unfinishedServers"]!.AsArray().GetValues<string>(), Is.EqualTo(["node-1"]));
+    }
+
     /// <summary>A node of release 0.4 says that it may stop, so the tool must find the wait in that node's health.</summary>
     [TestCase(null)]
     [TestCase("0.4", Category = "Extended")]
