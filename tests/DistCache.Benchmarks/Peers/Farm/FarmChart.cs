@@ -18,8 +18,7 @@ internal static class FarmChart
     private static readonly (string Name, string Title, string Colour)[] Loads =
     [
         ("even, `Strict`", "9 reads to 1 write, TLS on both sides", "#0072B2"),
-        ("even", "9 reads to 1 write, clear text", "#56B4E9"),
-        ("typical", "the typical cache, clear text", "#E69F00"),
+        ("typical, `Strict`", "the typical cache, TLS on both sides", "#E69F00"),
     ];
 
     public static void Draw(Arguments arguments)
