@@ -22,6 +22,9 @@ function finish(    program) {
         failed++
         print (outcome == "NotExecuted" ? "Skipped or inconclusive, which counts as failed" : outcome) ": " name
         show(message, 50, "."); show(trace, 5, "."); show(output, 12, "^(Thread-pool starvation|DISTCACHE_)")
+
+        # A test sees only status 500. The cause is in the log of the process that it has started.
+        show(output, 6, "Exception( [(][^)]*[)])?: ")
     }
     outcome = message = trace = output = ""
 }
