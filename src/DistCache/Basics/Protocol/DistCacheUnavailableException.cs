@@ -44,4 +44,7 @@ public sealed class DistCacheUnavailableException : Exception
 
     // An atomic operation failed because a node did not answer in time, so another attempt may succeed.
     internal bool IsTimeOut { get; init; }
+
+    // An atomic operation may have taken effect.
+    internal bool IsOutcomeUnknown { get; init; }
 }

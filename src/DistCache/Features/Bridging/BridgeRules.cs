@@ -68,7 +68,7 @@ internal sealed class BridgeRules(
         }
     }
 
-    private static bool AreEqual(byte[]? one, byte[]? other) => one is null || other is null ? one == other : one.SequenceEqual(other);
+    public static bool AreEqual(byte[]? one, byte[]? other) => one is null || other is null ? one == other : one.SequenceEqual(other);
 
     /// <summary>Once the old cache's write has begun, the caller can no longer cancel: the two caches would differ.</summary>
     private async Task WriteBothAsync(string key, byte[]? value, DistributedCacheEntryOptions options, CancellationToken token)
@@ -76,7 +76,7 @@ internal sealed class BridgeRules(
         var (startedAt, lifetime) = (time.GetTimestamp(), newCache.LifetimeOf(options, value?.Length ?? 0));
         var first = await newCache.ReadAsync(key, token).ConfigureAwait(false);
         await WriteOldAsync(key, value, options, token).ConfigureAwait(false);
-        for (var seen = first; !await newCache.TryWriteAsync(key, seen, value, lifetime).ConfigureAwait(false); )
+        for (var seen = first; !await newCache.TryWriteOrRepeatAsync(key, seen, value, lifetime).ConfigureAwait(false); )
         {
             ThrowIfOverdue(startedAt);
             seen = (await newCache.ReadAsync(key, CancellationToken.None).ConfigureAwait(false)).After(seen);

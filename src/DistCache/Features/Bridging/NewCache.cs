@@ -22,6 +22,11 @@ internal interface INewCache
     /// <summary>Writes if no write or removal has come since <paramref name="seen"/> was read.</summary>
     Task<bool> TryWriteAsync(string key, NewEntry seen, byte[]? value, Lifetime lifetime);
 
+    /// <summary>
+    /// The same, but repeated after an unknown outcome. Not for a reader's copy, whose lifetime could replace that of an equal value.
+    /// </summary>
+    Task<bool> TryWriteOrRepeatAsync(string key, NewEntry seen, byte[]? value, Lifetime lifetime);
+
     Task WriteAsync(string key, byte[]? value, DistributedCacheEntryOptions options, CancellationToken token);
 }
 
@@ -90,14 +95,42 @@ internal sealed class NewCache(VersionedCache items, IDistributedCache plain, No
             return seen;
         }
 
-        await TryWriteAsync(key, seen, value: null, default).ConfigureAwait(false);
+        await TryWriteOrRepeatAsync(key, seen, value: null, default).ConfigureAwait(false);
         var again = await ReadAnyAsync(key, usesNearCopies: false, token).ConfigureAwait(false);
         return IsOfEarlierAttempt(again) ? again with { Value = null, Lifetime = default } : again;
 
         bool IsOfEarlierAttempt(NewEntry entry) => entry.Value is not null && entry.Version < board.AttemptStart;
     }
 
-    public async Task<bool> TryWriteAsync(string key, NewEntry seen, byte[]? value, Lifetime lifetime)
+    public Task<bool> TryWriteAsync(string key, NewEntry seen, byte[]? value, Lifetime lifetime) =>
+        TryWriteOnceAsync(key, seen, value, lifetime).AsTask();
+
+    /// <summary>A repetition that loses throws, because the winner may have read this value and replaced it on purpose.</summary>
+    public Task<bool> TryWriteOrRepeatAsync(string key, NewEntry seen, byte[]? value, Lifetime lifetime) =>
+        UnknownOutcome
+            .RepeatAsync(
+                () => TryWriteOnceAsync(key, seen, value, lifetime),
+                () => TryWriteAgainAsync(key, seen, value, lifetime),
+                settles: static isWritten => isWritten
+            )
+            .AsTask();
+
+    public Task WriteAsync(string key, byte[]? value, DistributedCacheEntryOptions options, CancellationToken token) =>
+        value is null ? plain.RemoveAsync(key, token) : plain.SetAsync(key, value, options, token);
+
+    private async ValueTask<bool> TryWriteAgainAsync(string key, NewEntry seen, byte[]? value, Lifetime lifetime)
+    {
+        if (await TryWriteOnceAsync(key, seen, value, lifetime).ConfigureAwait(false))
+        {
+            return true;
+        }
+
+        // An attempt that has taken effect may have too few copies.
+        var now = (await ReadAnyAsync(key, usesNearCopies: false, CancellationToken.None).ConfigureAwait(false)).After(seen);
+        return BridgeRules.AreEqual(now.Value, value) && await TryWriteOnceAsync(key, now, value, lifetime).ConfigureAwait(false);
+    }
+
+    private async ValueTask<bool> TryWriteOnceAsync(string key, NewEntry seen, byte[]? value, Lifetime lifetime)
     {
         var wasAbsent = seen.Value is null;
         if (wasAbsent && time.GetElapsedTime(seen.ReadAt) >= LongestTrustInAbsence)
@@ -126,9 +159,6 @@ internal sealed class NewCache(VersionedCache items, IDistributedCache plain, No
         seen.LostTo = reply.Version;
         return reply.Outcome == ChangeOutcome.Changed;
     }
-
-    public Task WriteAsync(string key, byte[]? value, DistributedCacheEntryOptions options, CancellationToken token) =>
-        value is null ? plain.RemoveAsync(key, token) : plain.SetAsync(key, value, options, token);
 
     private async Task<NewEntry> ReadAnyAsync(string key, bool usesNearCopies, CancellationToken token)
     {

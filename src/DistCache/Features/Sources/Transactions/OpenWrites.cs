@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text;
 using DistCache.Guarding;
+using DistCache.Protocol;
 
 namespace DistCache.Sources;
 
@@ -67,7 +68,9 @@ internal sealed class OpenWrites(IDistCache records, UnfinishedWrites unfinished
     private async Task<CacheVersion> StoreAsync(string recordKey, byte[] value, CancellationToken cancellationToken)
     {
         var record = new SourceRecord(SourceTask.Forget, self(), value);
-        return await records.SetAsync(recordKey, record.ToBytes(), SourceRecord.Unlimited, cancellationToken).ConfigureAwait(false);
+        return await UnknownOutcome
+            .RepeatAsync(() => records.SetAsync(recordKey, record.ToBytes(), SourceRecord.Unlimited, cancellationToken))
+            .ConfigureAwait(false);
     }
 
     private async Task EndAsync(string key, string recordKey, Task ended)

@@ -2,6 +2,7 @@ using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Guarding;
 using DistCache.Hybrid;
+using DistCache.Protocol;
 
 namespace DistCache.Sources;
 
@@ -122,6 +123,7 @@ internal sealed class SourceWriter(
         var record = new SourceRecord(value is null ? SourceTask.Delete : SourceTask.Save, self(), value ?? default);
         try
         {
+            // The caller decides whether to repeat this write, because another writer may have read the value and replaced it.
             var version = await records.SetAsync(key, record.ToBytes(), SourceRecord.Unlimited, cancellationToken).ConfigureAwait(false);
             var finished = Unfinished.FinishAsync(key, version);
             await forget(key, cancellationToken).ConfigureAwait(false);
@@ -143,9 +145,7 @@ internal sealed class SourceWriter(
     /// <param name="cancellationToken">Cancels the wait for another writer, and is passed on to the database.</param>
     public async ValueTask WriteThroughAsync(string key, DatabaseWrite write, Func<ValueTask>? update, CancellationToken cancellationToken)
     {
-        var held = await records
-            .TryLockAsync(key, source.Options.SaveTimeout, source.Options.SaveTimeout, cancellationToken)
-            .ConfigureAwait(false)
+        var held = await TryLockAsync(key, source.Options.SaveTimeout, cancellationToken).ConfigureAwait(false)
             ?? throw new TimeoutException(
                 $"Another write of the same key to \"{source.Name}\" has not ended within {source.Options.SaveTimeout} (SaveTimeout). "
                     + $"Nothing was written."
@@ -156,7 +156,7 @@ internal sealed class SourceWriter(
             {
                 var (version, isPending) = await RecordAndSaveAsync(key, write, held, cancellationToken).ConfigureAwait(false);
                 await UpdateAsync(key, update).ConfigureAwait(false);
-                if (!await records.TryRemoveAsync(key, version, CancellationToken.None).ConfigureAwait(false) || isPending)
+                if (!await TryRemoveRecordAsync(key, version, isPending).ConfigureAwait(false) || isPending)
                 {
                     // Either another node has written since, and the update above may have replaced its value, or a read may have cached
                     // the pending value.
@@ -206,7 +206,7 @@ internal sealed class SourceWriter(
         }
 
         var wait = isRepeated ? TimeSpan.Zero : LockWaitInTransaction;
-        var held = await records.TryLockAsync(key, source.Options.SaveTimeout, wait, cancellationToken).ConfigureAwait(false);
+        var held = await TryLockAsync(key, wait, cancellationToken).ConfigureAwait(false);
         try
         {
             var (version, isPending) = await RecordAndSaveAsync(key, write, held, cancellationToken).ConfigureAwait(false);
@@ -223,7 +223,7 @@ internal sealed class SourceWriter(
 
     /// <summary>Removes the record of a value that a committed write has replaced, unless the key was written again.</summary>
     public ValueTask<bool> DropAsync(string key, CacheVersion replaced, CancellationToken cancellationToken) =>
-        records.TryRemoveAsync(key, replaced, cancellationToken);
+        UnknownOutcome.RepeatAsync(() => records.TryRemoveAsync(key, replaced, cancellationToken));
 
     /// <summary>
     /// Forgets a key whose row other code has changed. A running write-through may have saved before that change, and may cache its value
@@ -248,6 +248,14 @@ internal sealed class SourceWriter(
         }
     }
 
+    /// <summary>A repetition waits anew, because the lock of the first attempt is released in the background.</summary>
+    private ValueTask<CacheLock?> TryLockAsync(string key, TimeSpan wait, CancellationToken cancellationToken) =>
+        UnknownOutcome.RepeatAsync(() => records.TryLockAsync(key, source.Options.SaveTimeout, wait, cancellationToken));
+
+    /// <summary>The removal of a pending value must be acknowledged, because a remaining copy would replace the row.</summary>
+    private ValueTask<bool> TryRemoveRecordAsync(string key, CacheVersion version, bool isPending) =>
+        UnknownOutcome.RepeatAsync(() => records.TryRemoveAsync(key, version), settles: isRemoved => isRemoved || !isPending);
+
     /// <summary>The other build's pending value may change a column that this build's value lacks.</summary>
     private async Task LetOtherBuildSaveAsync(string key, CancellationToken cancellationToken)
     {
@@ -269,7 +277,9 @@ internal sealed class SourceWriter(
         try
         {
             var own = record with { Writer = self() };
-            await records.TrySetAsync(key, own.ToBytes(), version, SourceRecord.Unlimited, cancellationToken).ConfigureAwait(false);
+            await UnknownOutcome
+                .RepeatAsync(() => records.TrySetAsync(key, own.ToBytes(), version, SourceRecord.Unlimited, cancellationToken))
+                .ConfigureAwait(false);
         }
         finally
         {
@@ -284,7 +294,12 @@ internal sealed class SourceWriter(
         CancellationToken cancellationToken
     )
     {
-        var (version, isPending) = await RecordAsync(key, cancellationToken).ConfigureAwait(false);
+        var (version, isPending) = await UnknownOutcome
+            .RepeatAsync(
+                () => RecordAsync(key, isRepetition: false, cancellationToken),
+                () => RecordAsync(key, isRepetition: true, cancellationToken)
+            )
+            .ConfigureAwait(false);
         try
         {
             // Use a higher version than that of a pending value, which a stopping node may be saving at the same time.
@@ -344,7 +359,11 @@ internal sealed class SourceWriter(
     /// Stores the record of a write-through. A pending write-behind value stays in the record, because that write was acknowledged and this
     /// write may fail.
     /// </summary>
-    private async Task<(CacheVersion Version, bool IsPending)> RecordAsync(string key, CancellationToken cancellationToken)
+    private async ValueTask<(CacheVersion Version, bool IsPending)> RecordAsync(
+        string key,
+        bool isRepetition,
+        CancellationToken cancellationToken
+    )
     {
         CacheItem? found = null;
         for (var attempt = 0; attempt < MaximumRecordAttempts; attempt++)
@@ -355,6 +374,12 @@ internal sealed class SourceWriter(
                     Writer = self(),
                 }
                 : new SourceRecord(SourceTask.Forget, self(), default);
+            if (isRepetition && record.Task != SourceTask.Forget)
+            {
+                // The lock may have ended by now. With a new version, the pending value would replace the row of the next holder.
+                throw new DistCacheUnavailableException("The write is not repeated, because its key has a pending value.");
+            }
+
             if (
                 await records
                     .TrySetAsync(key, record.ToBytes(), found?.Version ?? CacheVersion.None, SourceRecord.Unlimited, cancellationToken)

@@ -1,3 +1,4 @@
+using DistCache.Protocol;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Web;
@@ -15,7 +16,7 @@ internal static class EndedEntry
     /// <summary>Removes the entry if it still has this version.</summary>
     public static async Task<bool> TryEndAsync(IDistCache cache, string key, CacheVersion version)
     {
-        if (await cache.TrySetAsync(key, ReadOnlyMemory<byte>.Empty, version, Expiring).ConfigureAwait(false) is null)
+        if (await TicketWrite.TrySetAsync(cache, key, ReadOnlyMemory<byte>.Empty, version, Expiring).ConfigureAwait(false) is null)
         {
             return false;
         }
@@ -27,7 +28,9 @@ internal static class EndedEntry
     /// <summary>Removes the entry without a condition, so repeated renewals cannot hold that off.</summary>
     public static async Task EndAsync(IDistCache cache, string key, CancellationToken cancellationToken = default)
     {
-        await cache.SetAsync(key, ReadOnlyMemory<byte>.Empty, Expiring, cancellationToken).ConfigureAwait(false);
+        await UnknownOutcome
+            .RepeatAsync(() => cache.SetAsync(key, ReadOnlyMemory<byte>.Empty, Expiring, cancellationToken))
+            .ConfigureAwait(false);
 
         // The tombstone frees the entry, and replaces the copies of owners that return later.
         await cache.RemoveManyAsync([key], cancellationToken).ConfigureAwait(false);

@@ -1,4 +1,5 @@
 using System.Text;
+using DistCache.Protocol;
 
 namespace DistCache.Web;
 
@@ -25,12 +26,14 @@ internal sealed class LatestKeys(IDistCache cache)
     public async Task RecordAsync(StoredTicket added, TimeSpan lifetime)
     {
         var value = Encoding.ASCII.GetBytes($"{added.Version}{added.Key[TicketEntries.LoginIdLength..]}");
-        await cache
-            .UpdateBytesAsync(
-                EntryKeyOf(added.Key),
-                stored => stored.AsSpan().SequenceCompareTo(value) > 0 ? stored! : value,
-                TicketEntries.Expiring(lifetime),
-                CancellationToken.None
+        await UnknownOutcome
+            .RepeatAsync(() =>
+                cache.UpdateBytesAsync(
+                    EntryKeyOf(added.Key),
+                    stored => stored.AsSpan().SequenceCompareTo(value) > 0 ? stored! : value,
+                    TicketEntries.Expiring(lifetime),
+                    CancellationToken.None
+                )
             )
             .ConfigureAwait(false);
     }

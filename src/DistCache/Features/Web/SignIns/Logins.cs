@@ -90,6 +90,7 @@ internal sealed class Logins(TicketEntries entries, LatestKeys latestKeys, UserS
     /// <summary>Ends the login of a key, even if the key's own ticket has ended already.</summary>
     public async Task EndAsync(string key)
     {
+        Trail? earlier = null;
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
             // A removal without a condition could hit a ticket that has just got a successor, and that successor would live on.
@@ -97,8 +98,16 @@ internal sealed class Logins(TicketEntries entries, LatestKeys latestKeys, UserS
             if (trail.Latest is null || await entries.TryEndAsync(trail.Latest).ConfigureAwait(false))
             {
                 await RemoveRestAsync(key, trail).ConfigureAwait(false);
+                if (trail.Latest is null && earlier is { } known)
+                {
+                    // An attempt with an unknown outcome may have ended the ticket. Then no other call has seen its links.
+                    await RemoveRestAsync(key, known).ConfigureAwait(false);
+                }
+
                 return;
             }
+
+            earlier = trail;
         }
 
         await entries.EndAsync(key).ConfigureAwait(false);

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using DistCache.Diagnostics;
 using DistCache.Entries;
+using DistCache.Protocol;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.Extensions.Caching.Distributed;
@@ -49,10 +50,13 @@ internal sealed class TicketEntries(IDistCache cache, IDataProtector protector, 
     public async Task<StoredTicket?> ReadAsync(string key) =>
         await cache.GetForChangeAsync(KeyPrefix + key).ConfigureAwait(false) is { Value.IsEmpty: false } item ? Unprotect(key, item) : null;
 
+    /// <summary>No other request knows the key yet, so the write can be repeated.</summary>
     public async Task<StoredTicket> AddAsync(StoredTicket ticket, TimeSpan lifetime) =>
         ticket with
         {
-            Version = await cache.SetAsync(KeyPrefix + ticket.Key, Protect(ticket), Expiring(lifetime)).ConfigureAwait(false),
+            Version = await UnknownOutcome
+                .RepeatAsync(() => cache.SetAsync(KeyPrefix + ticket.Key, Protect(ticket), Expiring(lifetime)))
+                .ConfigureAwait(false),
         };
 
     /// <summary>Returns the ticket with its new version, or null if the entry no longer has the ticket's version.</summary>
@@ -61,7 +65,9 @@ internal sealed class TicketEntries(IDistCache cache, IDataProtector protector, 
     public async Task<StoredTicket?> TryWriteAsync(StoredTicket ticket, TimeSpan? lifetime)
     {
         var options = lifetime is { } time ? Expiring(time) : null;
-        var written = await cache.TrySetAsync(KeyPrefix + ticket.Key, Protect(ticket), ticket.Version, options).ConfigureAwait(false);
+        var written = await TicketWrite
+            .TrySetAsync(cache, KeyPrefix + ticket.Key, Protect(ticket), ticket.Version, options)
+            .ConfigureAwait(false);
         return written is { } version ? ticket with { Version = version } : null;
     }
 

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using DistCache.Protocol;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Web;
@@ -41,7 +42,14 @@ internal sealed class UserStamps(IDistCache cache)
     private static string KeyOf(string userId) =>
         $"{TicketEntries.KeyPrefix}user:{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(userId)))}";
 
-    private async Task<byte[]?> KeepAsync(string userId, byte[]? expected, TimeSpan lifetime)
+    /// <summary>Each repetition reads the entry again. Repeating only the write could bring back a stamp that was removed since.</summary>
+    private ValueTask<byte[]?> KeepAsync(string userId, byte[]? expected, TimeSpan lifetime) =>
+        UnknownOutcome.RepeatAsync(
+            () => ReadAndKeepAsync(userId, expected, lifetime, mayLackCopies: false),
+            () => ReadAndKeepAsync(userId, expected, lifetime, mayLackCopies: true)
+        );
+
+    private async ValueTask<byte[]?> ReadAndKeepAsync(string userId, byte[]? expected, TimeSpan lifetime, bool mayLackCopies)
     {
         var key = KeyOf(userId);
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
@@ -54,13 +62,14 @@ internal sealed class UserStamps(IDistCache cache)
 
             var current = item is { Value.IsEmpty: false } ? item : null;
             var stamp = current?.Value.ToArray() ?? TicketEntries.NewRandom(StampBytes);
-            if (current?.ExpiresIn > lifetime)
+            var lastsLongEnough = current?.ExpiresIn > lifetime;
+            if (lastsLongEnough && (!mayLackCopies || attempt > 0))
             {
                 return stamp;
             }
 
             // Twice the lifetime, so that most sign-ins and renewals need not write the stamp.
-            var options = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = 2 * lifetime };
+            var options = lastsLongEnough ? null : new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = 2 * lifetime };
             if (await cache.TrySetAsync(key, stamp, item?.Version ?? CacheVersion.None, options).ConfigureAwait(false) is not null)
             {
                 return stamp;

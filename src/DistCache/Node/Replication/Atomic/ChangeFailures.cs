@@ -42,6 +42,7 @@ internal static class ChangeFailures
             )
             {
                 IsTimeOut = true,
+                IsOutcomeUnknown = true,
             },
             _ => new DistCacheUnavailableException(
                 $"The {operation} was rejected, and nothing was changed: the nodes that have the key did not answer in time, "

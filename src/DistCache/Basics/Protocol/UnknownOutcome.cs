@@ -1,0 +1,57 @@
+namespace DistCache.Protocol;
+
+/// <summary>
+/// Repeats an atomic operation whose outcome is unknown, which can happen whenever a node joins or leaves. The node cannot do that by
+/// itself, because only the caller knows whether applying the operation twice does harm.
+/// </summary>
+internal static class UnknownOutcome
+{
+    /// <summary>Each attempt at a silent primary takes <c>Replication.Timeout</c>, and its replica leads after about two.</summary>
+    private const int MaximumRepetitions = 4;
+
+    /// <summary>Runs an operation, and throws its first exception if no repetition settles it.</summary>
+    /// <param name="change">The operation. A compare-and-set that is repeated can lose against its own first attempt.</param>
+    /// <param name="repetition">Runs instead of the operation after the first attempt.</param>
+    /// <param name="settles">Whether the result of a repetition holds whatever the first attempt did. By default each one does.</param>
+    public static async ValueTask<T> RepeatAsync<T>(
+        Func<ValueTask<T>> change,
+        Func<ValueTask<T>>? repetition = null,
+        Func<T, bool>? settles = null
+    )
+    {
+        try
+        {
+            return await change().ConfigureAwait(false);
+        }
+        catch (DistCacheUnavailableException first) when (first.IsOutcomeUnknown)
+        {
+            var (isAnswered, result) = await TryUntilAnsweredAsync(repetition ?? change).ConfigureAwait(false);
+            if (!isAnswered || settles?.Invoke(result) == false)
+            {
+                // A later exception could claim that nothing was changed.
+                throw;
+            }
+
+            return result;
+        }
+    }
+
+    /// <summary>No pause is needed, because each attempt waits until a node leads the key.</summary>
+    private static async ValueTask<(bool IsAnswered, T Result)> TryUntilAnsweredAsync<T>(Func<ValueTask<T>> repetition)
+    {
+        for (var count = 1; ; count++)
+        {
+            try
+            {
+                return (true, await repetition().ConfigureAwait(false));
+            }
+            catch (DistCacheUnavailableException exception)
+            {
+                if (!exception.IsTimeOut || count == MaximumRepetitions)
+                {
+                    return default;
+                }
+            }
+        }
+    }
+}

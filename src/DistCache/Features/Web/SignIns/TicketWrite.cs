@@ -1,0 +1,40 @@
+using DistCache.Protocol;
+using Microsoft.Extensions.Caching.Distributed;
+
+namespace DistCache.Web;
+
+/// <summary>
+/// The compare-and-set of a ticket, which is repeated after an unknown outcome. It recognizes its own earlier attempt by the value: each
+/// protected ticket has other bytes, and an empty value ends the ticket whoever has written it.
+/// </summary>
+internal static class TicketWrite
+{
+    /// <summary>Returns the new version, or null if another write came first.</summary>
+    /// <exception cref="DistCacheUnavailableException">The cluster does not answer, or another write has hidden the outcome.</exception>
+    public static ValueTask<CacheVersion?> TrySetAsync(
+        IDistCache cache,
+        string key,
+        ReadOnlyMemory<byte> value,
+        CacheVersion expected,
+        DistributedCacheEntryOptions? options
+    )
+    {
+        // A sign-out that has lost begins again, and may end a ticket twice.
+        return UnknownOutcome.RepeatAsync(WriteAsync, WriteAgainAsync, settles: written => written is not null || value.IsEmpty);
+
+        ValueTask<CacheVersion?> WriteAsync() => cache.TrySetAsync(key, value, expected, options);
+
+        async ValueTask<CacheVersion?> WriteAgainAsync()
+        {
+            if (await WriteAsync().ConfigureAwait(false) is { } written)
+            {
+                return written;
+            }
+
+            // An attempt that has taken effect may have too few copies.
+            return await cache.GetForChangeAsync(key).ConfigureAwait(false) is { } item && item.Value.Span.SequenceEqual(value.Span)
+                ? await cache.TrySetAsync(key, value, item.Version, options).ConfigureAwait(false)
+                : null;
+        }
+    }
+}
