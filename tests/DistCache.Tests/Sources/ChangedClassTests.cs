@@ -119,6 +119,25 @@ internal sealed class ChangedClassTests
         Assert.That(_table[1].Stock, Is.EqualTo(9));
     }
 
+    /// <summary>The old build takes a key's lock only to find that it must not save. That must not keep the writer out each time.</summary>
+    [Test]
+    [Category("Slow")]
+    public async Task PendingValues_ThatTwoNodesBeginToFinishAtOnce_AreAllSaved()
+    {
+        var (old, next) = (Old(await StartAsync(isNew: false)), New(await StartAsync(isNew: true, SourceWrite.Behind)));
+        _newBuildMaySave = Task.FromException(new IOException());
+        List<Task> finished = [];
+        for (var id = 0; id < 100; id++)
+        {
+            await next.SetAsync(id, new("lamp", 990, 9), Token);
+            finished.Add(((ISource)old).Writer.Unfinished.FinishAsync($"{id}"));
+        }
+
+        _newBuildMaySave = Task.CompletedTask;
+        await Task.WhenAll(finished).WaitAsync(Token);
+        Assert.That(_table.Values, Has.Exactly(100).EqualTo(new After.Article("lamp", 990, 9)));
+    }
+
     [Test]
     public async Task PendingValue_OfALiveNewNode_IsSavedBeforeTheOldBuildReplacesIt()
     {

@@ -21,6 +21,12 @@ internal sealed class UnfinishedWrites(SourceContext source, Func<string, Finish
     private static readonly BackOff Delays = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(10));
     private static readonly BackOff DelaysAtStop = Delays with { Longest = TimeSpan.FromSeconds(1) };
 
+    /// <summary>
+    /// With equal delays, two nodes that have met at a key's lock would meet at each attempt. A node that cannot save the value could then
+    /// keep out the node that can.
+    /// </summary>
+    private static readonly BackOff DelaysAfterMissedLock = new(Delays.First * 0.7, Delays.Longest * 0.7);
+
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Finish> _unfinished = [];
 #pragma warning disable RS0030 // Each wait goes through Rejoin.
@@ -170,7 +176,11 @@ internal sealed class UnfinishedWrites(SourceContext source, Func<string, Finish
         var woken = new TaskCompletionSource();
         lock (_lock)
         {
-            var delay = (_isStopping ? DelaysAtStop : Delays).DelayAfter(finish.Retries);
+            var delays =
+                _isStopping ? DelaysAtStop
+                : finish.HasMissedLock ? DelaysAfterMissedLock
+                : Delays;
+            var delay = delays.DelayAfter(finish.Retries);
             finish.Sleep = source.Time.CreateGuardedTimer(_ => woken.TrySetResult(), null, delay, Timeout.InfiniteTimeSpan);
             finish.Retries++;
         }
