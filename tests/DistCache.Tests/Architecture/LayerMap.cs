@@ -122,8 +122,8 @@ internal static class LayerMap
             "Engine",
         ],
 
-        // The features, and Hosting, which composes them. Beyond the entrance, a commit blocks with BlockingWait.
-        ["Hybrid"] = [.. Entrance, "Serialization", "Engine.ClusterTags"],
+        // The features, and Hosting, which composes them. Beyond the entrance, a commit blocks with BlockingWait, and BatchCall paces.
+        ["Hybrid"] = [.. Entrance, "Serialization", "Engine.ClusterTags", "Caches.BatchCall"],
         ["OutputCache"] = [.. Entrance, "Hybrid", "Engine.ClusterTags"],
         ["Sources"] = [.. Entrance, "Serialization", "Hybrid", "Engine.BlockingWait", "Engine.RecordHolders"],
         ["RateLimiting"] = Entrance,
@@ -205,6 +205,7 @@ internal static class LayerMap
         "DistCache",
         "Microsoft.Extensions.DependencyInjection",
         "Microsoft.AspNetCore.Builder",
+        "DistCache.HybridExtensions",
     ];
 
     public static IEnumerable<string> FindForbiddenUses(SourceCode code) =>

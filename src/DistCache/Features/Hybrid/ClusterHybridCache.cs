@@ -41,6 +41,23 @@ internal sealed class ClusterHybridCache : HybridCache
         (_store, _serializers, _objects, _defaultFlags) = (store, serializers, _scope.Objects, _scope.Settings.Flags);
     }
 
+    public HybridCacheEntryFlags DefaultFlags => _defaultFlags;
+
+    /// <summary>Answers a call of an extension method from the local cache, if no decorator is in between.</summary>
+    public static bool TryHit<T>(
+        HybridCache cache,
+        string? key,
+        HybridCacheEntryOptions? options,
+        CancellationToken cancellationToken,
+        [MaybeNullWhen(false)] out T value
+    )
+    {
+        value = default;
+        return cache is ClusterHybridCache own
+            && key is not null
+            && own.TryHit(own._objects.Peek(key), options, cancellationToken, out value);
+    }
+
     public override ValueTask<T> GetOrCreateAsync<TState, T>(
         string key,
         TState state,
@@ -75,6 +92,11 @@ internal sealed class ClusterHybridCache : HybridCache
     )
     {
         var (settings, hashes) = (_scope.Settings.For(options), _scope.Encode(tags));
+        if (FactoryLink.TryCapture(_scope, key, value, settings, hashes))
+        {
+            return;
+        }
+
         if (!settings.RunsFactory && !Interlocked.Exchange(ref _hasWarnedOfSet, true))
         {
             // Microsoft's cache treats the value as the result of a factory.
@@ -243,11 +265,11 @@ internal sealed class ClusterHybridCache : HybridCache
     {
         // Microsoft's cache also throws here, before it returns a task.
         cancellationToken.ThrowIfCancellationRequested();
-        Func<EntrySettings>? revise = null;
+        Func<FactoryRequest<T>, FactoryRequest<T>>? revise = null;
         if (ContextCall.Of<TState>() is { } call && IsUnderstood(call))
         {
             (options, state) = (call.OptionsOf(state!), ContextCall.Copy(state));
-            revise = () => _scope.Settings.For(call.RevisedOptionsOf(state!));
+            revise = request => request with { Settings = _scope.Settings.For(call.RevisedOptionsOf(state!)) };
         }
 
         var settings = _scope.Settings.For(options);
@@ -262,6 +284,18 @@ internal sealed class ClusterHybridCache : HybridCache
         }
 
         var make = new Factory<T>(token => factory(state, token), revise);
+        if (LinkFlags.KindOf(settings.Flags) is not HybridCacheEntryFlags.None and var kind)
+        {
+            settings = settings with { Flags = LinkFlags.Restore(settings.Flags, _defaultFlags) };
+            make = new FactoryLink(_scope, key!).Connect(make.Make) with { IsProbe = kind == LinkFlags.Probe };
+        }
+
+        if (BatchKey.Current is { } batch)
+        {
+            batch.Window.Store = _store;
+            make = make with { Batch = batch };
+        }
+
         return new Lookup<T>(_scope, key!, entryKey, _serializers.Get<T>(), settings, tags, make).RunAsync(cancellationToken);
     }
 

@@ -131,12 +131,13 @@ internal sealed class HybridStore(
     /// cluster. The read is counted as internal: one call of the application may need many.
     /// </summary>
     public ValueTask<(bool IsKnown, HybridEntry? Entry)> TryReadAsync(byte[] key, CancellationToken cancellationToken) =>
-        TryReadAsync(key, isRecorded: true, cancellationToken);
+        TryReadAsync(key, isRecorded: true, batch: null, cancellationToken);
 
-    /// <summary>The same read, for a caller that may record the operation itself.</summary>
+    /// <summary>The same read, for a caller that may record the operation itself, or that belongs to a batch.</summary>
     public async ValueTask<(bool IsKnown, HybridEntry? Entry)> TryReadAsync(
         byte[] key,
         bool isRecorded,
+        BatchWindow? batch,
         CancellationToken cancellationToken
     )
     {
@@ -144,7 +145,15 @@ internal sealed class HybridStore(
         try
         {
             await Tags.CatchUpAfterPauseAsync(cancellationToken).ConfigureAwait(false);
-            var read = await entries.ReadAsync(key, ReadMode.Get, cancellationToken).ConfigureAwait(false);
+            var mode = ReadMode.Get with { MaximumLength = batch?.UnpacedBytes ?? 0 };
+            var read = await entries.ReadAsync(key, mode, cancellationToken).ConfigureAwait(false);
+            if (read.WithheldLength > 0)
+            {
+                using var turn = await batch!.Reads.TakeTurnAsync(read.WithheldLength).ConfigureAwait(false);
+                read = await entries.ReadAsync(key, ReadMode.Get, cancellationToken).ConfigureAwait(false);
+                turn.HasSucceeded = read.IsHit;
+            }
+
             if (read.Status == ReadStatus.NotStarted || (read.Status == ReadStatus.Unanswered && !entries.ReadFailures.CountsAsMiss))
             {
                 operation?.Failed(Operation.Unanswered);

@@ -34,6 +34,9 @@ internal sealed class Lookup<T>(
     /// <summary>The flight that ran when this call began, and its reads until then. These may miss a removal.</summary>
     private (Flight? Flight, int Reads) _earlier;
 
+    /// <summary>This call has rejected the result of one flight. Any later flight has started after this call began.</summary>
+    private bool _hasRejectedResult;
+
     private FactoryRequest<T> Request => field ??= new FactoryRequest<T>(scope, key, entryKey, serializer, scope.Encode(tags), settings);
 
     public async ValueTask<T> RunAsync(CancellationToken cancellationToken)
@@ -70,7 +73,9 @@ internal sealed class Lookup<T>(
                 try
                 {
                     (isKnown, held) = reads
-                        ? await _store.TryReadAsync(entryKey, isRecorded: !isFirst, cancellationToken).ConfigureAwait(false)
+                        ? await _store
+                            .TryReadAsync(entryKey, isRecorded: !isFirst, factory.Batch?.Window, cancellationToken)
+                            .ConfigureAwait(false)
                         : default;
                     if (
                         kept is { IsLocalOnly: true }
@@ -99,7 +104,7 @@ internal sealed class Lookup<T>(
                         operation?.Failed(Operation.Unanswered);
                     }
 
-                    if (isHit || !settings.RunsFactory)
+                    if (isHit || !(settings.RunsFactory || factory.IsProbe))
                     {
                         return found!;
                     }
@@ -109,6 +114,15 @@ internal sealed class Lookup<T>(
                     operation.Failed(exception);
                     throw;
                 }
+            }
+
+            if (factory.IsProbe)
+            {
+                return isKnown || !settings.ReadsCluster
+                    ? await factory.Make(cancellationToken).ConfigureAwait(false)
+                    : throw new DistCacheUnavailableException(
+                        "The read was not answered, because this node is not running or cannot reach the key's owners. Retry the call."
+                    );
             }
 
             if (isKnown && claim != 0 && held?.Continues(claim) != true)
@@ -251,6 +265,7 @@ internal sealed class Lookup<T>(
     private async ValueTask<(bool IsDone, T Value)> JoinAsync(Flight<T> flight, HybridEntry? held, CancellationToken cancellationToken)
     {
         Made<T>? made;
+        factory.Batch?.EndLookup();
         try
         {
             // A wait inside a factory is limited, because two factories may wait for each other.
@@ -261,6 +276,17 @@ internal sealed class Lookup<T>(
         catch (Exception) when (flight.IsVoid)
         {
             made = null;
+        }
+        catch (NotLoadedException) when (factory.Batch is null)
+        {
+            // Batches share an omission. Otherwise all concurrent batches would ask for the ID, one after another.
+            made = null;
+        }
+
+        if (made is { HasRemovedTag: true } && !_hasRejectedResult)
+        {
+            // This call may have begun after the removal, when the flight did not know the tag yet.
+            (made, _hasRejectedResult) = (null, true);
         }
 
         if (made is null || (flight == _earlier.Flight && made.FoundByRead <= _earlier.Reads))

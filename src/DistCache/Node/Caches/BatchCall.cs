@@ -154,6 +154,29 @@ internal sealed class BatchCall(TimeProvider time, BackPressure? pressure = null
         }
     }
 
+    /// <summary>Waits until there is room, for a caller that starts its operations itself and needs no order between them.</summary>
+    public async Task<Room> TakeTurnAsync(int bytes)
+    {
+        var turn = new Turn(key: "", bytes, runsAlone: false);
+        var room = new Room(hasSucceeded =>
+        {
+            lock (_lock)
+            {
+                FreeLocked(turn, bytes, hasSucceeded);
+            }
+
+            TryAdmitAll(untilAllEnd: false, out _);
+        });
+        lock (_lock)
+        {
+            _waiting.Enqueue(turn);
+        }
+
+        TryAdmitAll(untilAllEnd: false, out _);
+        await turn.Task.ConfigureAwait(false);
+        return room;
+    }
+
     private void Enqueue(Turn turn)
     {
         lock (_lock)
@@ -202,10 +225,7 @@ internal sealed class BatchCall(TimeProvider time, BackPressure? pressure = null
         TaskCompletionSource? waiting;
         lock (_lock)
         {
-            _running--;
-            _runningBytes -= turn.Bytes;
-            _succeededBytes += failure is null ? movedBytes : 0;
-            _slowFailures += failure is not null && time.GetElapsedTime(turn.AdmittedAt) > QueueTime ? 1 : 0;
+            FreeLocked(turn, movedBytes, hasSucceeded: failure is null);
             _firstFailure ??= failure;
             if (turn.Next is null)
             {
@@ -233,6 +253,22 @@ internal sealed class BatchCall(TimeProvider time, BackPressure? pressure = null
         }
 
         waiting?.SetResult();
+    }
+
+    private void FreeLocked(Turn turn, int movedBytes, bool hasSucceeded)
+    {
+        _running--;
+        _runningBytes -= turn.Bytes;
+        _succeededBytes += hasSucceeded ? movedBytes : 0;
+        _slowFailures += !hasSucceeded && time.GetElapsedTime(turn.AdmittedAt) > QueueTime ? 1 : 0;
+    }
+
+    /// <summary>The room of one operation. Dispose it once, when the operation has ended.</summary>
+    public sealed class Room(Action<bool> free) : IDisposable
+    {
+        public bool HasSucceeded { get; set; }
+
+        public void Dispose() => free(HasSucceeded);
     }
 
     /// <summary>Completes when an operation has room, and the call's previous operation on its key has ended.</summary>

@@ -27,9 +27,9 @@ internal sealed class Claim
 
     private readonly HybridStore _store;
     private readonly byte[] _key;
-    private readonly HybridEntry? _old;
     private readonly TimeSpan _lease;
     private readonly long _readAt;
+    private HybridEntry? _old;
     private EntryVersion _version;
     private int _attempts = Attempts;
 
@@ -178,7 +178,7 @@ internal sealed class Claim
     /// Releases the claim without storing a new object. An old object counts as fresh for up to one more lease, which delays the next
     /// attempt, but its entry does not live longer.
     /// </summary>
-    /// <param name="hasFactorySucceeded">The old object has another shape, and stays as it is. It gains no time.</param>
+    /// <param name="hasFactorySucceeded">The old object stays as it is, and gains no time.</param>
     public async Task ReleaseAsync(bool hasFactorySucceeded = false)
     {
         _hasFactorySucceeded = hasFactorySucceeded;
@@ -186,6 +186,13 @@ internal sealed class Claim
         {
             ReleaseInBackground();
         }
+    }
+
+    /// <summary>Releases the claim and removes the old object, which no longer exists at its source.</summary>
+    public Task DiscardAsync()
+    {
+        _old = null;
+        return ReleaseAsync();
     }
 
     /// <summary>

@@ -11,6 +11,15 @@ internal sealed class ClaimWait(TimeProvider time, Random random)
     public static readonly BackOff Pauses = new(TimeSpan.FromMilliseconds(5), TimeSpan.FromMilliseconds(100));
 
     private long _polls;
+    private ulong _claim;
+    private int _claims;
+
+    /// <summary>Notes the current claim. Returns true if two earlier claims have ended without an object during this wait.</summary>
+    public bool IsOvertaken(ulong claim)
+    {
+        (_claims, _claim) = (claim == _claim ? _claims : _claims + 1, claim);
+        return _claims > 2;
+    }
 
     /// <summary>Waits until the next read is due.</summary>
     /// <param name="timeLeft">Shortens the pause; null if only the token ends the caller's wait.</param>

@@ -5,9 +5,15 @@ namespace DistCache.Hybrid;
 
 /// <summary>The application's function that makes an object.</summary>
 /// <param name="Make">Calls the function with the caller's state.</param>
-/// <param name="Revise">Gives the options as the function has left them; null if it cannot change them.</param>
-internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Func<EntrySettings>? Revise)
+/// <param name="Revise">Applies the options and tags as the function has left them; null if it cannot change them.</param>
+internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Func<FactoryRequest<T>, FactoryRequest<T>>? Revise)
 {
+    /// <summary>The function makes no object. It is called only to report a miss to <c>TryGetAsync</c>.</summary>
+    public bool IsProbe { get; init; }
+
+    /// <summary>Null unless the call belongs to a <c>GetOrCreateManyAsync</c>.</summary>
+    public BatchKey? Batch { get; init; }
+
     /// <summary>Runs the function for at most <see cref="HybridOptions.FactoryTimeout"/>.</summary>
     public async ValueTask<T> RunAsync(HybridStore store, CancellationToken cancellationToken)
     {

@@ -16,6 +16,9 @@ internal sealed class FactoryRun : IDisposable
     /// <summary>The current code was called by a factory.</summary>
     public static bool IsInside => Innermost.Value is { _isOver: false };
 
+    /// <summary>The flight whose factory has called the current code.</summary>
+    public static Flight? Current => Innermost.Value is { _isOver: false } run ? run._flight : null;
+
     /// <summary>Marks all code that the calling method runs from now on as inside this flight's factory.</summary>
     public static FactoryRun Begin(Flight flight) => Innermost.Value = new FactoryRun(flight, Innermost.Value);
 

@@ -55,6 +55,13 @@ internal sealed class ObjectMaker<T>(
 
             if (readsCluster && held is { } claimed && _store.IsClaimed(claimed))
             {
+                if ((factory.Batch is not null || factory.Revise is not null) && wait.IsOvertaken(claimed.Claim))
+                {
+                    // Such factories may never store an object. All instances would then take turns, for every call.
+                    return await MakeAsync(Claim.Borrow(_store, request.EntryKey, claimed, claimed.Claim), held).ConfigureAwait(false);
+                }
+
+                factory.Batch?.EndLookup();
                 await wait.PauseAsync(left, abandoned).ConfigureAwait(false);
             }
             else if (_store.LeavesOtherShape(typeof(T)) && HasOtherShape(held))
@@ -64,9 +71,7 @@ internal sealed class ObjectMaker<T>(
             }
             else
             {
-                var (claim, outcome) = await Claim
-                    .TakeAsync(_store, request.EntryKey, held, HasUnremovedObject(held))
-                    .ConfigureAwait(false);
+                var (claim, outcome) = await TakeClaimAsync(held, HasUnremovedObject(held)).ConfigureAwait(false);
                 if (claim is not null || outcome != AtomicOutcome.NotExpected)
                 {
                     _storesWithoutClaim = outcome == AtomicOutcome.NotUpgraded;
@@ -76,7 +81,9 @@ internal sealed class ObjectMaker<T>(
             }
 
             var (before, read) = (_scope.Objects.Peek(request.Key), flight.BeginRead());
-            (isKnown, held) = await _store.TryReadAsync(request.EntryKey, abandoned).ConfigureAwait(false);
+            (isKnown, held) = await _store
+                .TryReadAsync(request.EntryKey, isRecorded: true, factory.Batch?.Window, abandoned)
+                .ConfigureAwait(false);
             if (
                 readsCluster
                 && held is { } latest
@@ -100,10 +107,20 @@ internal sealed class ObjectMaker<T>(
 
     public async Task<Made<T>> RefreshAsync(HybridEntry held)
     {
-        var (claim, _) = await Claim.TakeAsync(_store, request.EntryKey, held, keepsObject: true).ConfigureAwait(false);
+        var (claim, _) = await TakeClaimAsync(held, keepsObject: true).ConfigureAwait(false);
 
         // No caller joins a refresh that has no claim.
         return claim is not null ? await MakeAsync(claim, held).ConfigureAwait(false) : new Made<T>(default!, Serialized: null);
+    }
+
+    /// <summary>A claim that keeps the old object writes it again, so in a batch it waits for its turn.</summary>
+    private async ValueTask<(Claim? Claim, AtomicOutcome Outcome)> TakeClaimAsync(HybridEntry? held, bool keepsObject)
+    {
+        var (window, bytes) = (factory.Batch?.Window, keepsObject ? held!.Value.Payload.Length : 0);
+        using var turn = bytes > window?.UnpacedBytes ? await window.Reads.TakeTurnAsync(bytes).ConfigureAwait(false) : null;
+        var taken = await Claim.TakeAsync(_store, request.EntryKey, held, keepsObject).ConfigureAwait(false);
+        turn?.HasSucceeded = taken.Outcome is AtomicOutcome.Changed or AtomicOutcome.NotExpected;
+        return taken;
     }
 
     /// <summary>
@@ -163,13 +180,12 @@ internal sealed class ObjectMaker<T>(
         if (failure is null && HasOtherShape(held) && TryUseOtherShape(value, held.Value, out var stored))
         {
             _store.NoteReload(typeof(T), leavesOtherShape: true);
-            await ReleaseAsync(claim, isLeftOut: true).ConfigureAwait(false);
+            await ReleaseAsync(claim, hasFactorySucceeded: true).ConfigureAwait(false);
             return new Made<T>(stored, Serialized: null, IsOfOtherShape: true);
         }
 
         return failure is null
-            ? await StoreAsync(factory.Revise is { } revise ? request with { Settings = revise() } : request, value, startedAt, claim, held)
-                .ConfigureAwait(false)
+            ? await StoreAsync(factory.Revise?.Invoke(request) ?? request, value, startedAt, claim, held).ConfigureAwait(false)
             : await FallBackAsync(failure, claim, held).ConfigureAwait(false);
     }
 
@@ -219,13 +235,18 @@ internal sealed class ObjectMaker<T>(
             packed = hasPlaceholder ? packed with { Stored = held!.Value } : JoinOtherShapes(packed, claim, held);
             isStored =
                 hasPlaceholder
-                || (!packed.IsLeftOut && await TryStoreAsync(packed.Bytes, packed.Stored.Remaining, claim).ConfigureAwait(false));
+                || (!packed.IsLeftOut && await TryStoreInTurnAsync(packed.Bytes, packed.Stored.Remaining, claim).ConfigureAwait(false));
         }
 
-        if (!isStored)
+        if (settings is { WritesCluster: false, WritesLocally: true } && claim is { IsBorrowed: false })
+        {
+            // A release would remove the entry, and that removal would invalidate the local-only object.
+            await claim.YieldAsync().ConfigureAwait(false);
+        }
+        else if (!isStored)
         {
             // Release the claim, if it is still held, so that other nodes need not wait for its lease to end.
-            await ReleaseAsync(claim, packed is { IsLeftOut: true }).ConfigureAwait(false);
+            await ReleaseAsync(claim, packed is { IsLeftOut: true } || !settings.StoresResult).ConfigureAwait(false);
         }
 
         if (packed is not null && _hasClusterFailed && _scope.Settings.IgnoresFailedWrites)
@@ -240,7 +261,8 @@ internal sealed class ObjectMaker<T>(
             flight.Keep(final, value, packed);
         }
 
-        return new Made<T>(value, packed?.Serialized, IsRefused: packed is { Serialized: null });
+        var hasRemovedTag = final.Tags.Length > request.Tags.Length && _store.IsRemoved(startedAt, final.Tags.Span, _scope.Everything);
+        return new Made<T>(value, packed?.Serialized, IsRefused: packed is { Serialized: null }, HasRemovedTag: hasRemovedTag);
     }
 
     /// <summary>
@@ -263,6 +285,22 @@ internal sealed class ObjectMaker<T>(
         return packed;
     }
 
+    /// <summary>The large objects of a batch take turns. Their claims are renewed meanwhile.</summary>
+    private async ValueTask<bool> TryStoreInTurnAsync(ReadOnlyMemory<byte> bytes, long milliseconds, Claim? claim)
+    {
+        if (factory.Batch?.Window is not { } window || bytes.Length <= window.UnpacedBytes)
+        {
+            return await TryStoreAsync(bytes, milliseconds, claim).ConfigureAwait(false);
+        }
+
+        using var stop = new CancellationTokenSource();
+        var renewal = claim is { IsBorrowed: false } ? claim.RenewAsync(stop.Token) : Task.CompletedTask;
+        using var turn = await window.Writes.TakeTurnAsync(bytes.Length).ConfigureAwait(false);
+        await _store.Time.CancelAsync(stop).ConfigureAwait(false);
+        await renewal.ConfigureAwait(false);
+        return turn.HasSucceeded = await TryStoreAsync(bytes, milliseconds, claim).ConfigureAwait(false);
+    }
+
     private async ValueTask<bool> TryStoreAsync(ReadOnlyMemory<byte> bytes, long milliseconds, Claim? claim)
     {
         if (claim is not null)
@@ -281,6 +319,16 @@ internal sealed class ObjectMaker<T>(
 
     private async Task<Made<T>> FallBackAsync(Exception failure, Claim? claim, HybridEntry? held)
     {
+        if (failure is NotLoadedException notLoaded)
+        {
+            await (
+                notLoaded.IsMissing && claim is { IsBorrowed: false } && !HasOtherShape(held)
+                    ? claim.DiscardAsync()
+                    : ReleaseAsync(claim, hasFactorySucceeded: true)
+            ).ConfigureAwait(false);
+            ExceptionDispatchInfo.Throw(failure);
+        }
+
         await ReleaseAsync(claim).ConfigureAwait(false);
         var mayFallBack = request.Settings.ReadsCluster && !abandoned.IsCancellationRequested && HasUnremovedObject(held);
         if (!mayFallBack || request.Select(held!.Value) is not { } stale || !request.TryRead(stale, out var old))
@@ -297,8 +345,8 @@ internal sealed class ObjectMaker<T>(
         return new Made<T>(old, stale);
     }
 
-    private static Task ReleaseAsync(Claim? claim, bool isLeftOut = false) =>
-        claim is { IsBorrowed: false } ? claim.ReleaseAsync(isLeftOut) : Task.CompletedTask;
+    private static Task ReleaseAsync(Claim? claim, bool hasFactorySucceeded = false) =>
+        claim is { IsBorrowed: false } ? claim.ReleaseAsync(hasFactorySucceeded) : Task.CompletedTask;
 
     /// <summary>Whether the entry has an object to fall back on: the object may be expired, but none of its tags was removed.</summary>
     private bool HasUnremovedObject(HybridEntry? held) =>
