@@ -1,3 +1,4 @@
+using DistCache.HybridExtensions;
 using DistCache.Tests.Hybrid.Differential;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
@@ -115,6 +116,57 @@ internal sealed class EntryContextTests
         mayEnd.SetResult();
         Assert.That(await Task.WhenAll(callers), Has.All.EqualTo(1));
         Assert.That(runs, Is.EqualTo(1));
+    }
+
+    /// <summary>Microsoft's context has no tags, so the compiler takes the extension method. The other tests get the inherited overload.</summary>
+    [Test]
+    public async Task ExtensionMethods_BesideTheOverloadsOfVersion11_Work([Values] bool isMicrosofts, CancellationToken token)
+    {
+        var time = new ManualTime();
+        using var microsoft = new MicrosoftCache(time, static _ => { });
+        var cache = isMicrosofts ? microsoft.Cache : (await StartTwoAsync(token))[0];
+        await cache.GetOrCreateAsync(
+            "1",
+            static (context, _) =>
+            {
+                context.Tags.Add("late");
+                return ValueTask.FromResult(10);
+            },
+            cancellationToken: token
+        );
+        var many = await cache.GetOrCreateManyAsync(
+            [1, 2, 3],
+            static id => $"{id}",
+            static (_, _) => Task.FromResult(new Dictionary<int, int> { [2] = 20 }),
+            cancellationToken: token
+        );
+        Assert.That(many.Values, Is.EqualTo([10, 20]));
+
+        time.Advance(TimeSpan.FromSeconds(1));
+        await cache.RemoveByTagAsync("late", token);
+        Assert.That(await cache.TryGetAsync<int>("1", token), Is.EqualTo((false, 0)));
+        Assert.That(await cache.TryGetAsync<int>("2", token), Is.EqualTo((true, 20)));
+    }
+
+    [Test]
+    public async Task Result_ThatTheFactoryKeepsOutOfTheCluster_StaysInL1UntilItIsRemoved(CancellationToken token)
+    {
+        var (caches, runs) = (await StartTwoAsync(token), 0);
+        Assert.That((await GetAsync(), await GetAsync()), Is.EqualTo((1, 1)));
+        await caches[1].RemoveAsync("k", token);
+        Assert.That(await GetAsync(), Is.EqualTo(2));
+
+        ValueTask<int> GetAsync() =>
+            caches[0]
+                .GetOrCreateAsync(
+                    "k",
+                    (context, _) =>
+                    {
+                        context.Flags = DisableDistributedCacheWrite;
+                        return ValueTask.FromResult(++runs);
+                    },
+                    cancellationToken: token
+                );
     }
 
     /// <summary>By reflection, because this project does not see the library's internal types.</summary>

@@ -1,3 +1,4 @@
+using DistCache.HybridExtensions;
 using Medallion.Threading;
 using Microsoft.AspNetCore.OutputCaching;
 using Microsoft.Extensions.Caching.Distributed;
@@ -48,6 +49,35 @@ internal sealed class TenantKeyTests(Copying copying)
 
         async Task<string> ReadAsync(string text) =>
             string.Join(',', await Task.WhenAll(all.Select((one, i) => MakeAsync(one.Get<HybridCache>(key), text + i))));
+    }
+
+    [Test]
+    public async Task ObjectsOfExtensionMethods_AndTheirTags_AreTheTenants()
+    {
+        await using var host = await TenantHost.StartAsync(copying, static services => services.AddDistCacheHybridCache());
+        HybridCache[] caches = [host.Tenant("a").Get<HybridCache>(), host.Tenant("b").Get<HybridCache>()];
+        foreach (var (index, cache) in caches.Index())
+        {
+            await cache.GetOrCreateManyAsync(
+                ["many"],
+                static id => id,
+                (ids, _) => Task.FromResult(ids.ToDictionary(static id => id, _ => index)),
+                tags: static _ => ["tag"]
+            );
+            await cache.GetOrCreateAsync("one", index, static (value, context, _) =>
+            {
+                context.Tags.Add("tag");
+                return ValueTask.FromResult(value);
+            });
+        }
+
+        await caches[0].RemoveByTagAsync("tag");
+
+        foreach (var key in new[] { "many", "one" })
+        {
+            Assert.That(await caches[0].TryGetAsync<int>(key), Is.EqualTo((false, 0)));
+            Assert.That(await caches[1].TryGetAsync<int>(key), Is.EqualTo((true, 1)));
+        }
     }
 
     [Test]

@@ -50,6 +50,13 @@ internal sealed class SnippetTests
             public static Task WritePricesAsync(HttpContext context) => null!;
         }
 
+        record Article(int Id, int AuthorId, DateTimeOffset ValidUntil);
+
+        class NewsDb : DbContext
+        {
+            public DbSet<Article> Articles => Set<Article>();
+        }
+
         class Order;
 
         class OrderSerializer : IHybridCacheSerializer<Order>

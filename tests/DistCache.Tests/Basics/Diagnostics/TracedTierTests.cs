@@ -1,3 +1,4 @@
+using DistCache.HybridExtensions;
 using DistCache.Tests.Hosting;
 using Microsoft.AspNetCore.OutputCaching;
 using Microsoft.Extensions.Caching.Distributed;
@@ -35,6 +36,34 @@ internal sealed class TracedTierTests : TierTest
         Assert.That(await DescribeAsync(GetAsync), Is.EqualTo(["get hit l1"]));
 
         async Task GetAsync() => await cache.GetOrCreateAsync("k", static _ => ValueTask.FromResult("v"), options);
+    }
+
+    [Test]
+    public async Task HybridExtensions_OnAMissAndOnHits_AreTracedAsGetOrCreate()
+    {
+        var node = await StartAsync(add: static services => services.AddDistCacheHybridCache());
+        var cache = node.GetRequiredService<HybridCache>();
+        for (var round = 0; round < 3; round++)
+        {
+            var probed = await DescribeAsync(() => cache.TryGetAsync<int>("probed").AsTask());
+            await cache.SetAsync(round == 0 ? "probed" : "other", 1);
+            var single = await DescribeAsync(() => cache.GetOrCreateAsync("single", static _ => ValueTask.FromResult(1)).AsTask());
+            var decided = await DescribeAsync(() => cache.GetOrCreateAsync("decided", static (_, _) => ValueTask.FromResult(1)).AsTask());
+            var many = await DescribeAsync(() =>
+                cache
+                    .GetOrCreateManyAsync(
+                        [1, 2],
+                        static id => $"{id}",
+                        static (ids, _) => Task.FromResult(ids.ToDictionary(static id => id))
+                    )
+                    .AsTask()
+            );
+
+            Assert.That(single, Is.Not.Empty);
+            Assert.That(probed, Is.EqualTo(single.Take(1)));
+            Assert.That(decided, Is.EqualTo(single));
+            Assert.That(many, Is.EquivalentTo(single.Concat(single)));
+        }
     }
 
     [Test]

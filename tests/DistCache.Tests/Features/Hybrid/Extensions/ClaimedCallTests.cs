@@ -1,0 +1,123 @@
+using DistCache.HybridExtensions;
+using static Microsoft.Extensions.Caching.Hybrid.HybridCacheEntryFlags;
+
+namespace DistCache.Tests.Hybrid.Extensions;
+
+/// <summary>What the extension methods promise only on DistCache. The simulation has the cases with several nodes.</summary>
+[TestFixture(CacheKind.Ours)]
+[TestFixture(CacheKind.Decorated)]
+internal sealed class ClaimedCallTests(CacheKind kind) : ExtensionTest(kind)
+{
+    [Test]
+    public async Task Removal_WhileTheFactoryRuns_Wins([Values] bool isBatch, [Values] bool byTag)
+    {
+        var gate = new Gate();
+        Task call = isBatch ? GetManyAsync([1], gate.PassAsync) : DecideAsync("old", gate: gate);
+        await gate.ReachedAsync();
+        await (byTag ? Cache.RemoveByTagAsync("t1") : Cache.RemoveAsync("k1"));
+        gate.Open();
+        await call;
+        Assert.That(await HasAsync("k1"), Is.False);
+    }
+
+    [Test]
+    public async Task Context_TagRemovedBeforeTheFactoryAddsIt_HidesTheResultFromLaterCallers()
+    {
+        var gate = new Gate();
+        var first = DecideAsync("old", static context => context.Tags.Add("late"), gate);
+        await gate.ReachedAsync();
+        await Cache.RemoveByTagAsync("late");
+        var later = GetAsync("k1", "new");
+        gate.Open();
+        Assert.That((await first, await later), Is.EqualTo(("old", "new")));
+    }
+
+    [Test]
+    public async Task Context_BesideAnOrdinaryCall_SharesOneRun()
+    {
+        var gate = new Gate();
+        var first = DecideAsync("first", static context => context.Tags.Add("late"), gate);
+        await gate.ReachedAsync();
+        var second = GetAsync("k1", "second");
+        gate.Open();
+        Assert.That(await Task.WhenAll(first, second), Has.All.EqualTo("first"));
+    }
+
+    [Test]
+    public async Task Context_InvalidTags_ThrowAndFreeTheKey()
+    {
+        await Assert.ThatAsync(
+            () => DecideAsync("old", static context => Enumerable.Range(0, 70_000).ToList().ForEach(i => context.Tags.Add($"{i}"))),
+            Throws.ArgumentException
+        );
+        Assert.That(await GetAsync("k1", "new"), Is.EqualTo("new"));
+    }
+
+    [Test]
+    public async Task Context_FactoryWithCallsOfItsOwn_KeepsThemApart()
+    {
+        await Cache.GetOrCreateAsync("outer", async (context, token) =>
+        {
+            context.DoNotCache();
+            await Cache.SetAsync("set", "inner", cancellationToken: token);
+            return await DecideAsync("inner");
+        });
+        Assert.That((await HasAsync("outer"), await HasAsync("set"), await HasAsync("k1")), Is.EqualTo((false, true, true)));
+    }
+
+    [Test]
+    public async Task Context_LocalOnlyResult_StaysInL1()
+    {
+        await DecideAsync("local", static context => context.Flags |= DisableDistributedCacheWrite);
+        Assert.That(await DecideAsync("new"), Is.EqualTo("local"));
+        Assert.That(await GetManyAsync([1], options: new() { Flags = DisableLocalCache | DisableUnderlyingData }), Is.Empty);
+    }
+
+    [Test]
+    public async Task Context_UncachedResult_DoesNotReviveAnExpiredObject()
+    {
+        await ExpireAsync("k1");
+        await DecideAsync("none", static context => context.DoNotCache());
+        Assert.That(await HasAsync("k1"), Is.False);
+    }
+
+    [Test]
+    public async Task Many_OmittedId_IsSharedByBatchesButNotBySingleCalls()
+    {
+        var gate = new Gate();
+        var first = GetManyAsync([-1], gate.PassAsync);
+        await gate.ReachedAsync();
+        var (second, single) = (GetManyAsync([-1]), GetAsync("k-1", "own"));
+        gate.Open();
+        Assert.That(await Task.WhenAll(first, second), Has.All.Empty);
+        Assert.That(await single, Is.EqualTo("own"));
+        Assert.That(Loaded, Is.EqualTo([-1]));
+    }
+
+    [Test]
+    public async Task Many_FactoryThrows_ServesStaleObjectsExceptOmittedOnes()
+    {
+        await ExpireAsync("k1", "k-1");
+        Assert.That(await GetManyAsync([-1]), Is.Empty);
+        Assert.That((await GetManyAsync([1], static _ => throw new IOException())).Values, Is.EqualTo(["stale"]));
+        await Assert.ThatAsync(() => GetManyAsync([-1], static _ => throw new IOException()), Throws.TypeOf<IOException>());
+    }
+
+    [Test]
+    public Task Many_FactoryAsksForItsOwnKey_Throws() =>
+        Assert.ThatAsync(
+            () => GetManyAsync([1], _ => GetAsync("k1", "own")),
+            Throws.InvalidOperationException.With.Message.Contains("wait for itself")
+        );
+
+    private async Task ExpireAsync(params string[] keys)
+    {
+        Configure = static options => options.StaleIfError = TimeSpan.FromHours(1);
+        foreach (var key in keys)
+        {
+            await Cache.SetAsync(key, "stale", new() { Expiration = TimeSpan.FromSeconds(1) });
+        }
+
+        Time.Advance(TimeSpan.FromSeconds(2));
+    }
+}
