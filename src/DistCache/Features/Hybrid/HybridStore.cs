@@ -150,8 +150,12 @@ internal sealed class HybridStore(
             if (read.WithheldLength > 0)
             {
                 using var turn = await batch!.Reads.TakeTurnAsync(read.WithheldLength).ConfigureAwait(false);
-                read = await entries.ReadAsync(key, ReadMode.Get, cancellationToken).ConfigureAwait(false);
-                turn.HasSucceeded = read.IsHit;
+                var reading = entries.ReadAsync(key, ReadMode.Get with { IsPaced = true }, cancellationToken);
+
+                // A replica that has got its lease meanwhile answers at once, which says nothing about the link.
+                var isLocal = reading.IsCompleted;
+                read = await reading.ConfigureAwait(false);
+                turn.HasSucceeded = read.IsHit && !isLocal;
             }
 
             if (read.Status == ReadStatus.NotStarted || (read.Status == ReadStatus.Unanswered && !entries.ReadFailures.CountsAsMiss))

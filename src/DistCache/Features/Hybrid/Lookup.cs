@@ -118,8 +118,10 @@ internal sealed class Lookup<T>(
 
             if (factory.IsProbe)
             {
+                // The miss is reported first, because a decorator may turn the exception into a default value.
+                var nothing = await factory.Make(cancellationToken).ConfigureAwait(false);
                 return isKnown || !settings.ReadsCluster
-                    ? await factory.Make(cancellationToken).ConfigureAwait(false)
+                    ? nothing
                     : throw new DistCacheUnavailableException(
                         "The read was not answered, because this node is not running or cannot reach the key's owners. Retry the call."
                     );
@@ -213,7 +215,8 @@ internal sealed class Lookup<T>(
         if (FactoryRun.IsInsideOf(scope, key, settings.Flags))
         {
             throw new InvalidOperationException(
-                "The factory of a key asks for the same key with the same flags, so it would wait for itself."
+                "The factory of a key asks for the same key with the same flags, so it would wait for itself. "
+                    + "A batch factory counts as the factory of all its keys. Load that object without the cache."
             );
         }
 

@@ -13,6 +13,7 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
     private readonly ExecutionContext? _caller = ExecutionContext.Capture();
     private readonly Lock _lock = new();
     private readonly List<Request> _queue = [];
+    private Task _lastRun = Task.CompletedTask;
     private bool _isRunning;
     private volatile bool _isStopped;
 
@@ -114,7 +115,11 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
         var runs = Array.ConvertAll(chunk, static request => request.Flight is null ? null : FactoryRun.Begin(request.Flight));
         try
         {
-            return await factory([.. chunk.Select(static request => request.Id).Distinct()], abandoned.Token).ConfigureAwait(false)
+            TId[] ids = [.. chunk.Select(static request => request.Id).Distinct()];
+            var load = new Factory<Dictionary<TId, T>>(token => RunAloneAsync(ids, token), Revise: null);
+            return await (
+                chunk[0].Window.Store is { } store ? load.RunAsync(store, abandoned.Token) : load.Make(abandoned.Token)
+            ).ConfigureAwait(false)
                 ?? throw new InvalidOperationException(
                     "The factory of GetOrCreateManyAsync has returned null. Return an empty dictionary if no ID exists."
                 );
@@ -131,6 +136,22 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
             {
                 abandoned.Cancel();
             }
+        }
+    }
+
+    /// <summary>Waits for the previous run, which may have ignored its timeout.</summary>
+    private async ValueTask<Dictionary<TId, T>> RunAloneAsync(TId[] ids, CancellationToken cancellationToken)
+    {
+        var run = new TaskCompletionSource();
+        try
+        {
+            await Interlocked.Exchange(ref _lastRun, run.Task).ConfigureAwait(false);
+            cancellationToken.ThrowIfCancellationRequested();
+            return _isStopped ? throw NotLoadedException.Skipped() : await factory(ids, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            run.SetResult();
         }
     }
 

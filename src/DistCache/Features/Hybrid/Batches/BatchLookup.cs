@@ -26,19 +26,17 @@ internal sealed class BatchLookup<TId, T>(HybridCache cache, TId[] ids, BatchLoa
         CancellationToken cancellationToken
     )
     {
-        foreach (var calls in AnswerFromL1(keyOf, tagsOf, cancellationToken).Chunk(BatchWindow.MaximumKeys))
+        try
         {
-            var window = new BatchWindow(calls.Length);
-            using (cancellationToken.OnCancel(() => Stop(calls, isCancelled: true)))
+            foreach (var calls in AnswerFromL1(keyOf, tagsOf, cancellationToken).Chunk(BatchWindow.MaximumKeys))
             {
-                await Task.WhenAll(calls.Select(call => RunOneAsync(call, new BatchKey(window), calls))).ConfigureAwait(false);
+                await RunWindowAsync(calls, cancellationToken).ConfigureAwait(false);
             }
-
-            cancellationToken.ThrowIfCancellationRequested();
-            if (_failure is not null)
-            {
-                ExceptionDispatchInfo.Throw(_failure);
-            }
+        }
+        catch (Exception)
+        {
+            loader.Stop();
+            throw;
         }
 
         var objects = new Dictionary<TId, T>(ids.Length);
@@ -71,6 +69,18 @@ internal sealed class BatchLookup<TId, T>(HybridCache cache, TId[] ids, BatchLoa
         }
     }
 
+    private async Task RunWindowAsync(Call[] calls, CancellationToken cancellationToken)
+    {
+        var window = new BatchWindow(calls.Length);
+        using var registration = cancellationToken.OnCancel(() => Stop(calls, isCancelled: true));
+        await Task.WhenAll(calls.Select(call => RunOneAsync(call, new BatchKey(window), calls))).ConfigureAwait(false);
+        cancellationToken.ThrowIfCancellationRequested();
+        if (_failure is not null)
+        {
+            ExceptionDispatchInfo.Throw(_failure);
+        }
+    }
+
     private async Task RunOneAsync(Call call, BatchKey key, Call[] calls)
     {
         BatchKey.Current = key;
@@ -100,7 +110,7 @@ internal sealed class BatchLookup<TId, T>(HybridCache cache, TId[] ids, BatchLoa
             call.Cancellation.Token.ThrowIfCancellationRequested();
             try
             {
-                // Microsoft's cache throws if concurrent calls differ in the type of their state, so this is the most common overload.
+                // Microsoft's cache throws if concurrent calls differ in the type of their state. Most applications use this overload.
                 var value = await cache
                     .GetOrCreateAsync(call.Key, LoadAsync, options, call.Tags, call.Cancellation.Token)
                     .ConfigureAwait(false);
@@ -134,7 +144,7 @@ internal sealed class BatchLookup<TId, T>(HybridCache cache, TId[] ids, BatchLoa
         }
     }
 
-    /// <summary>After a failure, calls that are loading continue, so the factory has ended and their claims are released when the batch throws.</summary>
+    /// <summary>After a failure, calls that are loading continue, so that the batch waits for its running factory.</summary>
     private void Stop(Call[] calls, bool isCancelled)
     {
         loader.Stop();

@@ -19,7 +19,7 @@ internal sealed class BatchWindow(int keys)
     private BatchCall? _writes;
 
     /// <summary>The node that runs the calls; null for another implementation, which does not report its waiting calls.</summary>
-    public HybridStore? Store { private get; set; }
+    public HybridStore? Store { get; set; }
 
     /// <inheritdoc cref="BatchKey.EndLookup"/>
     public Countdown Lookups { get; } = new(keys);
@@ -44,9 +44,6 @@ internal sealed class BatchWindow(int keys)
     public Task GatherAsync(Task? gathered)
     {
         var limit = Store is not null && gathered == Lookups.Task ? LookupWait : ShortWait;
-
-        // The timeout of each key's factory is already running.
-        limit = Store?.Options.FactoryTimeout / 4 is { } share && share < limit ? share : limit;
         return gathered?.WaitAsync(limit, Time) ?? Time.DelayAsync(limit, CancellationToken.None);
     }
 

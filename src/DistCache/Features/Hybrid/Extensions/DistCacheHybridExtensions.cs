@@ -6,7 +6,7 @@ namespace DistCache.HybridExtensions;
 /// <summary>Further calls for any <see cref="HybridCache"/>. They use its abstract members, so decorators see every key and tag.</summary>
 public static class DistCacheHybridExtensions
 {
-    /// <summary>Reads an object without creating it. The call never writes to the cluster, and waits for no factory.</summary>
+    /// <summary>Reads an object without creating it. DistCache writes nothing to the cluster, and waits for no factory.</summary>
     /// <typeparam name="T">The type of the object.</typeparam>
     /// <param name="cache">The cache.</param>
     /// <param name="key">The key.</param>
@@ -34,6 +34,7 @@ public static class DistCacheHybridExtensions
     /// <param name="keySelector">Returns the key of an ID.</param>
     /// <param name="factory">
     /// Loads up to 128 missing IDs. It may run several times, but never concurrently within this call. An ID that it omits is not cached.
+    /// It must not ask the cache for keys of this call. With <c>Hybrid.RefreshAhead</c>, it may run after the call has returned.
     /// </param>
     /// <param name="options">The options for each entry.</param>
     /// <param name="tags">Returns the tags of an ID.</param>

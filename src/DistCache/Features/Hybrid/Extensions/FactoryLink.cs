@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
@@ -13,7 +14,8 @@ internal sealed class FactoryLink(CacheScope scope, string key)
     private static readonly AsyncLocal<FactoryLink?> Setting = new();
 
     private readonly (CacheScope Scope, string Key) _entry = (scope, key);
-    private object? _result;
+    private Type? _storedType;
+    private (Type Type, object? Value) _result;
     private (EntrySettings Settings, ReadOnlyMemory<byte> Tags)? _captured;
 
     public HybridCacheEntryFlags DefaultFlags => _entry.Scope.Settings.Flags;
@@ -36,8 +38,8 @@ internal sealed class FactoryLink(CacheScope scope, string key)
 
         if (link._entry != (scope, key))
         {
-            // Either a decorator writes an entry of its own, or its prefix has changed while the factory ran.
-            return link._entry.Scope == scope && Equals(link._result, value);
+            // A decorator may write entries of its own. But if its tenant has changed while the factory ran, the result must not be written.
+            return typeof(T) == link._storedType && (typeof(T) != link._result.Type || Equals(link._result.Value, value));
         }
 
         link._captured = (settings, tags);
@@ -45,26 +47,37 @@ internal sealed class FactoryLink(CacheScope scope, string key)
     }
 
     /// <summary>Marks the code that the calling method runs from now on as the factory's <c>SetAsync</c>.</summary>
-    public void ExpectSet(object? result) => (_result, Setting.Value) = (result, this);
+    public void ExpectSet<T>(T result) => (_result, Setting.Value) = ((typeof(T), result), this);
 
     /// <summary>A factory whose result is stored only if it has called <c>SetAsync</c>.</summary>
     public Factory<T> Connect<T>(Func<CancellationToken, ValueTask<T>> make) =>
         new(
             async token =>
             {
-                (_captured, Offered.Value) = (null, this);
+                (_captured, _storedType, Offered.Value) = (null, typeof(T), this);
                 return await make(token).ConfigureAwait(false);
             },
             request =>
                 _captured is var (settings, tags)
+                && Union(request.Tags.Span, tags.Span) is { Length: <= HybridEntry.MaximumTags * sizeof(ulong) } all
                     ? request with
                     {
                         Settings = settings,
-                        Tags = tags,
+                        Tags = all,
                     }
                     : request with
                     {
                         Settings = request.Settings with { Flags = request.Settings.Flags | ContextCall.Writes },
                     }
-        );
+        )
+        {
+            IsLinked = true,
+        };
+
+    /// <summary>A decorator may add a tag only in <c>GetOrCreateAsync</c>, so the captured tags do not replace those of the call.</summary>
+    private static byte[] Union(ReadOnlySpan<byte> first, ReadOnlySpan<byte> second)
+    {
+        ulong[] all = [.. MemoryMarshal.Cast<byte, ulong>(first), .. MemoryMarshal.Cast<byte, ulong>(second)];
+        return MemoryMarshal.AsBytes(all.Distinct().ToArray().AsSpan()).ToArray();
+    }
 }

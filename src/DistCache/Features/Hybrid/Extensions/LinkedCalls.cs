@@ -33,7 +33,7 @@ internal static class LinkedCalls
         {
             // Other caches share a factory's result between concurrent probes, which would take a default value for a hit.
             isMiss = true;
-            return FactoryLink.Take() is null ? ValueTask.FromException<T>(NotLoadedException.Missing()) : default;
+            return FactoryLink.Take() is null ? ValueTask.FromException<T>(NotLoadedException.Skipped()) : default;
         }
     }
 
@@ -65,7 +65,13 @@ internal static class LinkedCalls
             var flags = options?.Flags ?? link?.DefaultFlags ?? HybridCacheEntryFlags.None;
             var context = new HybridCacheFactoryContext(options) { Flags = flags };
             var value = await factory(state, context, token).ConfigureAwait(false);
-            if ((context.Flags & ContextCall.Writes) == ContextCall.Writes || context.Expiration <= TimeSpan.Zero)
+            if (context.Expiration <= TimeSpan.Zero)
+            {
+                context.DoNotCache();
+            }
+
+            // DistCache needs the tags of an uncached result too, to hide it from callers that have begun after a removal.
+            if ((context.Flags & ContextCall.Writes) == ContextCall.Writes && (link is null || context.Tags.Count == 0))
             {
                 return value;
             }
@@ -83,6 +89,12 @@ internal static class LinkedCalls
             }
             else
             {
+                if (cache is not ClusterHybridCache)
+                {
+                    // The decorator may take its prefix from a request that has ended. Waiting callers run their own factory.
+                    cancellationToken.ThrowIfCancellationRequested();
+                }
+
                 link.ExpectSet(value);
                 await SetAsync(CancellationToken.None).ConfigureAwait(false);
             }

@@ -188,7 +188,7 @@ internal sealed class Claim
         }
     }
 
-    /// <summary>Releases the claim and removes the old object, which no longer exists at its source.</summary>
+    /// <summary>Releases the claim and removes the old object.</summary>
     public Task DiscardAsync()
     {
         _old = null;

@@ -8,6 +8,9 @@ namespace DistCache.Hybrid;
 /// <param name="Revise">Applies the options and tags as the function has left them; null if it cannot change them.</param>
 internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Func<FactoryRequest<T>, FactoryRequest<T>>? Revise)
 {
+    /// <summary>The function has a <see cref="FactoryLink"/>.</summary>
+    public bool IsLinked { get; init; }
+
     /// <summary>The function makes no object. It is called only to report a miss to <c>TryGetAsync</c>.</summary>
     public bool IsProbe { get; init; }
 
@@ -17,7 +20,8 @@ internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Fu
     /// <summary>Runs the function for at most <see cref="HybridOptions.FactoryTimeout"/>.</summary>
     public async ValueTask<T> RunAsync(HybridStore store, CancellationToken cancellationToken)
     {
-        if (store.Options.FactoryTimeout is not { } timeout)
+        // The loader of a batch limits each run of the application's factory, so a key's time in its queue does not count.
+        if (store.Options.FactoryTimeout is not { } timeout || Batch is not null)
         {
             return await Make(cancellationToken).ConfigureAwait(false);
         }

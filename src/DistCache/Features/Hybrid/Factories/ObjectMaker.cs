@@ -55,7 +55,7 @@ internal sealed class ObjectMaker<T>(
 
             if (readsCluster && held is { } claimed && _store.IsClaimed(claimed))
             {
-                if ((factory.Batch is not null || factory.Revise is not null) && wait.IsOvertaken(claimed.Claim))
+                if ((factory.Batch is not null || factory.IsLinked) && wait.IsOvertaken(claimed.Claim))
                 {
                     // Such factories may never store an object. All instances would then take turns, for every call.
                     return await MakeAsync(Claim.Borrow(_store, request.EntryKey, claimed, claimed.Claim), held).ConfigureAwait(false);
@@ -118,6 +118,11 @@ internal sealed class ObjectMaker<T>(
     {
         var (window, bytes) = (factory.Batch?.Window, keepsObject ? held!.Value.Payload.Length : 0);
         using var turn = bytes > window?.UnpacedBytes ? await window.Reads.TakeTurnAsync(bytes).ConfigureAwait(false) : null;
+        if (turn is not null)
+        {
+            abandoned.ThrowIfCancellationRequested();
+        }
+
         var taken = await Claim.TakeAsync(_store, request.EntryKey, held, keepsObject).ConfigureAwait(false);
         turn?.HasSucceeded = taken.Outcome is AtomicOutcome.Changed or AtomicOutcome.NotExpected;
         return taken;
@@ -238,15 +243,19 @@ internal sealed class ObjectMaker<T>(
                 || (!packed.IsLeftOut && await TryStoreInTurnAsync(packed.Bytes, packed.Stored.Remaining, claim).ConfigureAwait(false));
         }
 
-        if (settings is { WritesCluster: false, WritesLocally: true } && claim is { IsBorrowed: false })
+        if (!settings.StoresResult && !flight.IsRefresh && claim is { IsBorrowed: false })
         {
-            // A release would remove the entry, and that removal would invalidate the local-only object.
-            await claim.YieldAsync().ConfigureAwait(false);
+            // The factory has kept its result out of the cluster. Removing the entry would invalidate a local-only result.
+            await (
+                settings is { WritesLocally: true, Lifetime: > 0 }
+                    ? claim.YieldAsync()
+                    : ReleaseUnusedAsync(claim, held, isOutdated: factory.IsLinked)
+            ).ConfigureAwait(false);
         }
         else if (!isStored)
         {
             // Release the claim, if it is still held, so that other nodes need not wait for its lease to end.
-            await ReleaseAsync(claim, packed is { IsLeftOut: true } || !settings.StoresResult).ConfigureAwait(false);
+            await ReleaseAsync(claim, packed is { IsLeftOut: true }).ConfigureAwait(false);
         }
 
         if (packed is not null && _hasClusterFailed && _scope.Settings.IgnoresFailedWrites)
@@ -321,11 +330,7 @@ internal sealed class ObjectMaker<T>(
     {
         if (failure is NotLoadedException notLoaded)
         {
-            await (
-                notLoaded.IsMissing && claim is { IsBorrowed: false } && !HasOtherShape(held)
-                    ? claim.DiscardAsync()
-                    : ReleaseAsync(claim, hasFactorySucceeded: true)
-            ).ConfigureAwait(false);
+            await ReleaseUnusedAsync(claim, held, isOutdated: notLoaded.IsMissing).ConfigureAwait(false);
             ExceptionDispatchInfo.Throw(failure);
         }
 
@@ -344,6 +349,12 @@ internal sealed class ObjectMaker<T>(
 
         return new Made<T>(old, stale);
     }
+
+    /// <summary>Releases a claim whose factory has neither failed nor stored. An outdated object must not return as a fallback.</summary>
+    private Task ReleaseUnusedAsync(Claim? claim, HybridEntry? held, bool isOutdated) =>
+        isOutdated && claim is { IsBorrowed: false } && !HasOtherShape(held)
+            ? claim.DiscardAsync()
+            : ReleaseAsync(claim, hasFactorySucceeded: true);
 
     private static Task ReleaseAsync(Claim? claim, bool hasFactorySucceeded = false) =>
         claim is { IsBorrowed: false } ? claim.ReleaseAsync(hasFactorySucceeded) : Task.CompletedTask;

@@ -44,6 +44,9 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
     /// <summary>The primary has signalled that a large value follows, so no other owner needs to be asked.</summary>
     public bool IsFollowing => _isFollowing;
 
+    /// <summary>Other owners are asked only after the primary has failed or timed out.</summary>
+    public bool IsPaced { get; set; }
+
     /// <summary>The reply that was late for the hedge timer. It still counts when it comes.</summary>
     public Task<PeerReply> Late => _late!.Task;
 
@@ -58,7 +61,7 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
         key.CopyTo(_key);
         (_request.Key, _request.Renew, _request.WithValue, _request.Holder) = (_key.AsMemory(0, key.Length), renew, withValue, 0);
         (_request.Trace, _request.MaximumValueLength) = (Tracing.Current, 0);
-        (Slot, StartedAt, _isFollowing) = (slot, startedAt, false);
+        (Slot, StartedAt, _isFollowing, IsPaced) = (slot, startedAt, false, false);
     }
 
     /// <summary>
@@ -91,7 +94,7 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
     {
         Interlocked.Exchange(ref _isWatched, false);
         var since = Volatile.Read(ref _waitingSince);
-        if (since == NotWaiting || _isFollowing)
+        if (since == NotWaiting || _isFollowing || IsPaced)
         {
             return false;
         }

@@ -21,10 +21,18 @@ internal sealed class ClaimedCallTests(CacheKind kind) : ExtensionTest(kind)
     }
 
     [Test]
-    public async Task Context_TagRemovedBeforeTheFactoryAddsIt_HidesTheResultFromLaterCallers()
+    public async Task Context_TagRemovedBeforeTheFactoryAddsIt_HidesTheResultFromLaterCallers([Values(0, 1)] int minutes)
     {
         var gate = new Gate();
-        var first = DecideAsync("old", static context => context.Tags.Add("late"), gate);
+        var first = DecideAsync(
+            "old",
+            context =>
+            {
+                context.Tags.Add("late");
+                context.Expiration = TimeSpan.FromMinutes(minutes);
+            },
+            gate
+        );
         await gate.ReachedAsync();
         await Cache.RemoveByTagAsync("late");
         var later = GetAsync("k1", "new");
@@ -79,6 +87,7 @@ internal sealed class ClaimedCallTests(CacheKind kind) : ExtensionTest(kind)
         await ExpireAsync("k1");
         await DecideAsync("none", static context => context.DoNotCache());
         Assert.That(await HasAsync("k1"), Is.False);
+        await Assert.ThatAsync(() => DecideAsync("none", static _ => throw new IOException()), Throws.TypeOf<IOException>());
     }
 
     [Test]
@@ -109,6 +118,79 @@ internal sealed class ClaimedCallTests(CacheKind kind) : ExtensionTest(kind)
             () => GetManyAsync([1], _ => GetAsync("k1", "own")),
             Throws.InvalidOperationException.With.Message.Contains("wait for itself")
         );
+
+    [Test]
+    public async Task Many_KeyThatQueuesBehindARun_GetsItsWholeFactoryTimeout()
+    {
+        Configure = static options => options.FactoryTimeout = TimeSpan.FromSeconds(10);
+        var (first, second) = (new Gate(), new Gate());
+        var (delayed, isQueued) = (new TaskCompletionSource(), false);
+        var cache = new AlteringCache(Cache)
+        {
+            Before = key => key == "2" ? delayed.Task : Task.CompletedTask,
+            InFactory = key => isQueued |= key == "2",
+        };
+        var call = cache.GetOrCreateManyAsync(
+            [1, 2],
+            static id => $"{id}",
+            async (ids, token) =>
+            {
+                await (ids[0] == 1 ? first : second).PassAsync(token);
+                return ids.ToDictionary(static id => id);
+            },
+            cancellationToken: Token
+        );
+        await first.ReachedAsync();
+        delayed.SetResult();
+        await Wait.UntilAsync(() => isQueued);
+        foreach (var gate in new[] { first, second })
+        {
+            await gate.ReachedAsync();
+            Time.Advance(TimeSpan.FromSeconds(7));
+            gate.Open();
+        }
+
+        Assert.That(await call, Has.Count.EqualTo(2));
+    }
+
+    [Test]
+    public async Task TryGet_BehindADecoratorThatDropsTheFlags_KeepsTheStaleObject()
+    {
+        await ExpireAsync("k1");
+        Assert.That((await new AlteringCache(Cache) { Options = static _ => null }.TryGetAsync<string>("k1")).Found, Is.False);
+        Assert.That(await DecideAsync("none", static _ => throw new IOException()), Is.EqualTo("stale"));
+    }
+
+    [Test]
+    public async Task TryGet_BehindADecoratorThatDisablesL1_DoesNotFillIt()
+    {
+        await Cache.SetAsync("k1", "set", new() { Flags = DisableLocalCache });
+        var cache = new AlteringCache(Cache) { Options = static options => new() { Flags = options!.Flags | DisableLocalCache } };
+        Assert.That(await cache.TryGetAsync<string>("k1"), Is.EqualTo((true, "set")));
+        Assert.That(await GetManyAsync([1], options: new() { Flags = DisableDistributedCache | DisableUnderlyingData }), Is.Empty);
+    }
+
+    [Test]
+    public async Task Context_BehindADecoratorThatTagsOnlyReads_KeepsThatTag()
+    {
+        await new AlteringCache(Cache).GetOrCreateAsync("k1", static (_, _) => ValueTask.FromResult("made"));
+        Assert.That(await HasAsync("k1"), Is.True);
+        await Cache.RemoveByTagAsync(AlteringCache.Tag);
+        Assert.That(await HasAsync("k1"), Is.False);
+    }
+
+    [Test]
+    public async Task Context_WhoseTenantChangesInTheFactory_WritesNothingForTheOtherTenant()
+    {
+        var cache = new PrefixingCache(Cache);
+        await cache.GetOrCreateAsync("k", static (_, _) =>
+        {
+            PrefixingCache.Tenant.Value = "other";
+            return ValueTask.FromResult("secret");
+        });
+        PrefixingCache.Tenant.Value = "other";
+        Assert.That((await cache.TryGetAsync<string>("k")).Found, Is.False);
+    }
 
     private async Task ExpireAsync(params string[] keys)
     {
