@@ -21,10 +21,14 @@ public sealed class ApplicationSwarm
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Calls_WithClients_KeepThePromisesAndLeaveNothingBehind(SeedBatch batch) => Seeds.Run(batch, "application-clients");
 
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Calls_WithBatchesAndLateTags_KeepThePromisesAndLeaveNothingBehind(SeedBatch batch) =>
+        Seeds.Run(batch, "application-batches");
+
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed) => Run(seed, clients: 0);
 
-    internal static string Run(int seed, int clients, bool hasTier = false)
+    internal static string Run(int seed, int clients, bool hasTier = false, bool usesExtensions = false)
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions { ReplicaCount = shape.Next(1, 3), WriteAck = (WriteAck)shape.Next(3) };
@@ -38,9 +42,9 @@ public sealed class ApplicationSwarm
         ).Form();
         var faults = new CacheFaults(cluster, withCuts: shape.Next(2) == 0, withLateRequests: true);
         var simulation = cluster.Simulation;
-        RunCalm(cluster, "before");
+        RunCalm(cluster, "before", usesExtensions);
 
-        var disturbed = new Workload(cluster, "during", isCalm: false);
+        var disturbed = new Workload(cluster, "during", isCalm: false, usesExtensions);
         for (var end = simulation.Elapsed + War; simulation.Elapsed < end; )
         {
             faults.InjectOne();
@@ -53,14 +57,14 @@ public sealed class ApplicationSwarm
         simulation.Run(Recovery);
         disturbed.Check();
 
-        RunCalm(cluster, "after");
+        RunCalm(cluster, "after", usesExtensions);
         cluster.CheckDiskHits();
         return cluster.Simulation.Fingerprint;
     }
 
-    private static void RunCalm(CacheCluster cluster, string name)
+    private static void RunCalm(CacheCluster cluster, string name, bool usesExtensions)
     {
-        var workload = new Workload(cluster, name, isCalm: true);
+        var workload = new Workload(cluster, name, isCalm: true, usesExtensions);
         cluster.Simulation.Run(Calm);
         workload.Stop();
         workload.Check();

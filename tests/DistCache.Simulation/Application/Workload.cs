@@ -1,5 +1,7 @@
+using System.Data;
 using System.Runtime.CompilerServices;
 using DistCache.Hybrid;
+using DistCache.HybridExtensions;
 using DistCache.Serialization;
 using DistCache.Simulation.Replication;
 using Microsoft.Extensions.Caching.Hybrid;
@@ -7,11 +9,14 @@ using Microsoft.Extensions.Caching.Hybrid;
 namespace DistCache.Simulation.Application;
 
 /// <summary>
-/// Callers on all nodes share one counter, one lock, and one object that is made from a row of a database. One call in four gets a token
+/// Callers on all nodes share one counter, one lock, and objects that are made from the rows of a database. One call in four gets a token
 /// that is cancelled at a random moment.
 /// </summary>
 internal sealed class Workload
 {
+    /// <summary>A row is a number that each update increments. Rows start this far apart, so an object under a wrong id is noticed.</summary>
+    private const int RowSpacing = 1_000_000;
+
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(40);
     private static readonly TimeSpan MaximumWorkTime = TimeSpan.FromMilliseconds(30);
     private static readonly ConditionalWeakTable<CacheProcess, HybridCache> Hybrids = [];
@@ -20,6 +25,7 @@ internal sealed class Workload
     private readonly Simulation _simulation;
     private readonly string _name;
     private readonly bool _isCalm;
+    private readonly bool _usesExtensions;
     private readonly List<(Life Life, Task Call)> _calls = [];
     private readonly HashSet<long> _counted = [];
     private bool _isOn = true;
@@ -31,17 +37,23 @@ internal sealed class Workload
     private bool _isLocked;
     private long _lastToken;
 
-    private int _row;
-    private int _invalidatedRow;
+    private readonly int[] _ids;
+    private readonly int[] _rows;
+    private readonly int[] _invalidatedRows;
+    private int _updates;
     private int _objectsRead;
     private (Life Life, Task Call)? _update;
 
     /// <param name="cluster">The cluster.</param>
     /// <param name="name">Begins the keys.</param>
     /// <param name="isCalm">There are no faults, so no call may fail and every result is judged.</param>
-    public Workload(CacheCluster cluster, string name, bool isCalm)
+    /// <param name="usesExtensions">There are several rows instead of one, and the callers also use the extension methods.</param>
+    public Workload(CacheCluster cluster, string name, bool isCalm, bool usesExtensions)
     {
-        (_cluster, _simulation, _name, _isCalm) = (cluster, cluster.Simulation, name, isCalm);
+        (_cluster, _simulation, _name, _isCalm, _usesExtensions) = (cluster, cluster.Simulation, name, isCalm, usesExtensions);
+        _ids = [.. Enumerable.Range(0, usesExtensions ? 4 : 1)];
+        _rows = Array.ConvertAll(_ids, static id => id * RowSpacing);
+        _invalidatedRows = [.. _rows];
         foreach (var node in cluster.Nodes)
         {
             CallLater(node);
@@ -69,7 +81,7 @@ internal sealed class Workload
         Assert.That(count, Is.InRange(_isCalm ? _highestCount : 0, _increments), _simulation.Describe);
         if (_isCalm)
         {
-            Assert.That(new[] { _counted.Count, _lastToken, _invalidatedRow, _objectsRead }, Is.All.Positive, _simulation.Describe);
+            Assert.That(new[] { _counted.Count, _lastToken, _updates, _objectsRead }, Is.All.Positive, _simulation.Describe);
             Assert.That(_cancelled > 0 || _cluster.Nodes.Count == 1, "some calls were cancelled");
         }
         else
@@ -79,25 +91,30 @@ internal sealed class Workload
         }
 
         Assert.That(Await(first.Caches.Items.TryLockAsync($"{_name}/lock", Lease), "the lock is tried"), Is.Not.Null, _simulation.Describe);
+        Array.ForEach(_ids, CheckObject);
+    }
+
+    private void CheckObject(int id)
+    {
         foreach (var node in _cluster.Nodes)
         {
             // A claim that was left behind would delay the first of these reads by seconds.
             var cache = HybridOf(CacheCluster.CacheOf(node));
-            Assert.That(Await(GetAsync(cache, node.Life, default), "the object is read"), Is.AtLeast(_isCalm ? _invalidatedRow : 0));
+            Assert.That(Await(GetAsync(cache, id, node.Life, default), "the object is read"), Is.AtLeast(OldestAllowed(id)));
         }
 
         Await(RemoveAsync(), "the object is removed");
         foreach (var node in _cluster.Nodes)
         {
             var cache = HybridOf(CacheCluster.CacheOf(node));
-            Assert.That(Await(GetAsync(cache, node.Life, default), "the object is read"), Is.EqualTo(_row), _simulation.Describe);
+            Assert.That(Await(GetAsync(cache, id, node.Life, default), "the object is read"), Is.EqualTo(_rows[id]), _simulation.Describe);
         }
 
         async ValueTask<int> RemoveAsync()
         {
-            _row++;
-            await HybridOf(first).RemoveAsync($"{_name}/object");
-            return _row;
+            _rows[id]++;
+            await HybridOf(CacheCluster.CacheOf(_cluster.Nodes[0])).RemoveAsync(KeyOf(id));
+            return _rows[id];
         }
     }
 
@@ -149,12 +166,15 @@ internal sealed class Workload
                     break;
                 case 4 when _update is not { } running || HasEnded(running):
                     // One update at a time, as under the row's lock in a database.
-                    var update = UpdateAsync(HybridOf(process), life, token);
+                    var update = UpdateAsync(HybridOf(process), NextId(), life, token);
                     _update = (life, update);
                     await update;
                     break;
+                case 5 or 6 when _usesExtensions:
+                    await ReadManyAsync(HybridOf(process), life, token);
+                    break;
                 default:
-                    await ReadAsync(HybridOf(process), life, token);
+                    await ReadAsync(HybridOf(process), NextId(), life, token);
                     break;
             }
         }
@@ -165,6 +185,11 @@ internal sealed class Workload
         catch (DistCacheUnavailableException) when (!_isCalm)
         {
             // The documented result of a fault.
+        }
+        catch (DataException)
+        {
+            // The factory of this call, or of a call that it has joined, has thrown.
+            _simulation.Tally.Reach(Goal.FailedFactory);
         }
         catch (Exception exception)
         {
@@ -203,52 +228,138 @@ internal sealed class Workload
         _isLocked = false;
     }
 
-    private async Task UpdateAsync(HybridCache cache, Life life, CancellationToken token)
+    private async Task UpdateAsync(HybridCache cache, int id, Life life, CancellationToken token)
     {
-        var (row, how) = (++_row, _simulation.Random.Next(3));
+        var (row, how) = (++_rows[id], _simulation.Random.Next(3));
         Note(life, $"updates to row {row} by {(how == 0 ? "key" : how == 1 ? "tag" : "set")}");
         await (
             how switch
             {
-                0 => cache.RemoveAsync($"{_name}/object", token),
-                1 => cache.RemoveByTagAsync(_name, token),
+                0 => cache.RemoveAsync(KeyOf(id), token),
+                1 => cache.RemoveByTagAsync(TagOf(id), token),
 
                 // Not cancelled: a set whose outcome is unknown may replace the next one of another process.
-                _ => cache.SetAsync($"{_name}/object", ObjectOf(row), tags: [_name], cancellationToken: CancellationToken.None),
+                _ => cache.SetAsync(KeyOf(id), ObjectOf(row), tags: [TagOf(id)], cancellationToken: CancellationToken.None),
             }
         );
-        _invalidatedRow = row;
+        _invalidatedRows[id] = row;
+        _updates++;
         Note(life, $"has updated to row {row}");
     }
 
-    private async Task ReadAsync(HybridCache cache, Life life, CancellationToken token)
+    private async Task ReadManyAsync(HybridCache cache, Life life, CancellationToken token)
     {
-        var oldestAllowed = _isCalm ? _invalidatedRow : 0;
-        var row = await GetAsync(cache, life, token);
+        var ids = _simulation.Random.GetItems(_ids, _simulation.Random.Next(2 * _ids.Length));
+        var oldestAllowed = Array.ConvertAll(_ids, OldestAllowed);
+        var isLoading = false;
+        var found = await cache.GetOrCreateManyAsync(ids, KeyOf, LoadManyAsync, tags: id => [TagOf(id)], cancellationToken: token);
+        foreach (var id in ids)
+        {
+            if (found.TryGetValue(id, out var value))
+            {
+                Judge(life, id, BitConverter.ToInt32(value), oldestAllowed[id]);
+            }
+            else if (Enumerable.Range(oldestAllowed[id], _rows[id] - oldestAllowed[id] + 1).Any(IsHidden))
+            {
+                _simulation.Tally.Reach(Goal.OmittedId);
+            }
+            else
+            {
+                Fail(life, $"its batch lacks the id {id}, whose row was not hidden since the update to {oldestAllowed[id]}");
+            }
+        }
+
+        async Task<Dictionary<int, byte[]>> LoadManyAsync(IReadOnlyList<int> missing, CancellationToken factoryToken)
+        {
+            if (isLoading || missing.Count == 0 || missing.Intersect(ids).Count() != missing.Count)
+            {
+                Fail(life, $"its factory got [{string.Join(", ", missing)}] of [{string.Join(", ", ids)}]; it runs already: {isLoading}");
+            }
+
+            var loaded = missing.Where(id => !IsHidden(_rows[id])).ToDictionary(static id => id, id => ObjectOf(_rows[id]));
+            Note(life, $"its batch factory reads rows {string.Join(", ", missing.Select(id => _rows[id]))}");
+            isLoading = true;
+            await WorkAsync(life);
+            isLoading = false;
+            factoryToken.ThrowIfCancellationRequested();
+            return _simulation.Random.Next(8) == 0 ? throw new DataException() : loaded;
+        }
+    }
+
+    private async Task ReadAsync(HybridCache cache, int id, Life life, CancellationToken token)
+    {
+        var oldestAllowed = OldestAllowed(id);
+        int? read = (_usesExtensions ? _simulation.Random.Next(3) : 0) switch
+        {
+            0 => await GetAsync(cache, id, life, token),
+            1 => await GetWithLateTagAsync(cache, id, life, token),
+            _ => await cache.TryGetAsync<byte[]>(KeyOf(id), token) is (true, var value) ? BitConverter.ToInt32(value) : null,
+        };
+        if (read is { } row)
+        {
+            Judge(life, id, row, oldestAllowed);
+        }
+    }
+
+    private int OldestAllowed(int id) => _isCalm ? _invalidatedRows[id] : id * RowSpacing;
+
+    private void Judge(Life life, int id, int row, int oldestAllowed)
+    {
         _objectsRead++;
-        if (row < oldestAllowed || row > _row)
+        if (row < oldestAllowed || row > _rows[id])
         {
             Fail(life, $"it read the object of row {row}, and began after the update to {oldestAllowed}");
         }
     }
 
-    /// <summary>The factory reads the row first and returns later, so an update may come in between.</summary>
-    private async ValueTask<int> GetAsync(HybridCache cache, Life life, CancellationToken token) =>
+    private async ValueTask<int> GetAsync(HybridCache cache, int id, Life life, CancellationToken token) =>
         BitConverter.ToInt32(
             await cache.GetOrCreateAsync(
-                $"{_name}/object",
-                async factoryToken =>
-                {
-                    var row = _row;
-                    Note(life, $"its factory reads row {row}");
-                    await WorkAsync(life);
-                    factoryToken.ThrowIfCancellationRequested();
-                    return ObjectOf(row);
-                },
-                tags: [_name],
+                KeyOf(id),
+                factoryToken => LoadAsync(id, life, factoryToken),
+                tags: [TagOf(id)],
                 cancellationToken: token
             )
         );
+
+    private async ValueTask<int> GetWithLateTagAsync(HybridCache cache, int id, Life life, CancellationToken token) =>
+        BitConverter.ToInt32(
+            await cache.GetOrCreateAsync(
+                KeyOf(id),
+                async (context, factoryToken) =>
+                {
+                    var value = await LoadAsync(id, life, factoryToken);
+                    if (IsHidden(BitConverter.ToInt32(value)))
+                    {
+                        context.DoNotCache();
+                    }
+
+                    context.Tags.Add(TagOf(id));
+                    return value;
+                },
+                cancellationToken: token
+            )
+        );
+
+    /// <summary>The factory reads the row first and returns later, so an update may come in between.</summary>
+    private async ValueTask<byte[]> LoadAsync(int id, Life life, CancellationToken token)
+    {
+        var row = _rows[id];
+        Note(life, $"its factory reads row {row}");
+        await WorkAsync(life);
+        token.ThrowIfCancellationRequested();
+        return ObjectOf(row);
+    }
+
+    /// <summary>A batch factory omits such a row, and a factory with a context does not cache it.</summary>
+    private static bool IsHidden(int row) => row % 3 == 2;
+
+    /// <summary>Draws no random number for a single row, because that would change the runs of pinned seeds.</summary>
+    private int NextId() => _usesExtensions ? _simulation.Random.Next(_ids.Length) : 0;
+
+    private string KeyOf(int id) => $"{TagOf(id)}/object";
+
+    private string TagOf(int id) => id == 0 ? _name : $"{_name}{id}";
 
     /// <summary>With a disk tier the object exceeds the memory that values may keep, so it moves to disk although it is hot.</summary>
     private byte[] ObjectOf(int row)

@@ -35,6 +35,8 @@ internal enum Goal
     ClearLease = 1 << 25,
     Registration = 1 << 26,
     Revocation = 1 << 27,
+    OmittedId = 1 << 28,
+    FailedFactory = 1 << 29,
 }
 
 /// <summary>Recognizes the goals that show on the network.</summary>

@@ -60,6 +60,13 @@ internal static class SwarmCatalog
         new("deployment-disks", DeploymentSwarm.RunWithDisks, 2, 16, Goal.Import | Goal.LockLease | Goal.Vote),
         new("application", ApplicationSwarm.Run, 4, 24, Goal.LockLease | Goal.NearLease | Goal.AtomicOperation),
         new("application-clients", static seed => ApplicationSwarm.Run(seed, clients: 2), 2, 10, Goal.LockLease | Goal.NearLease),
+        new(
+            "application-batches",
+            static seed => ApplicationSwarm.Run(seed, clients: seed % 3, usesExtensions: true),
+            4,
+            24,
+            Goal.NearLease | Goal.OmittedId | Goal.FailedFactory
+        ),
         new("source", SourceSwarm.Run, 3, 12, Goal.DatabaseWrite | Goal.Import),
         new("source-clients", static seed => SourceSwarm.Run(seed, clients: 2), 2, 10, Goal.DatabaseWrite),
         new("rate-limit", RateLimitSwarm.Run, 2, 12, Goal.Permit),

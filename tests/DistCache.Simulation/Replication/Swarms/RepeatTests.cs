@@ -14,6 +14,7 @@ public sealed class RepeatTests
     [TestCase("source")]
     [TestCase("cache", Category = "Extended")]
     [TestCase("application", Category = "Extended")]
+    [TestCase("application-batches", Category = "Extended")]
     [TestCase("restart", Category = "Extended")]
     [TestCase("tier", Category = "Extended")]
     [Category("Processes")]
