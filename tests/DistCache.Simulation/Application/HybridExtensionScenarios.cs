@@ -130,6 +130,17 @@ public sealed class HybridExtensionScenarios
     }
 
     [Test]
+    public void Batch_WithAKeyThatQueuesBehindARun_GivesEachRunItsWholeTimeout()
+    {
+        using var shop = new Shop(static options => options.FactoryTimeout = FromSeconds(1)) { Omitted = 7 };
+        shop.UntilLoading(shop.ManyAsync(0, [7]));
+        shop.LoadTime = FromMilliseconds(700);
+
+        Assert.That(shop.Await(shop.ManyAsync(1, [6, 7]), FromSeconds(2)), Is.EqualTo(shop.Current([6])));
+        Assert.That(shop.Loads, Has.Count.EqualTo(3));
+    }
+
+    [Test]
     public void Removal_DuringABatchFactory_WinsForItsObjectOnly([Values] bool isByTag, [Values(0, 2)] int reader)
     {
         using var shop = new Shop();
@@ -252,6 +263,18 @@ public sealed class HybridExtensionScenarios
 
         Assert.That(results, Is.EqualTo(new (bool, string?)[] { (true, "0 old"), (false, null), (false, null) }));
         Assert.That(writes, Is.Zero);
+    }
+
+    [Test]
+    public void Batch_OfLargeObjectsBesideAPausedServer_LoadsNothingAgain([Values(1, Client)] int node, [Values(5_000, 50_000)] int length)
+    {
+        using var shop = new Shop { Row = new string('x', length) };
+        shop.Await(shop.ManyAsync(0, Page));
+        shop.Simulation.Nodes[2].Pause();
+
+        shop.Await(shop.ManyAsync(node, Page));
+
+        Assert.That(shop.LoadedIds, Is.EqualTo(Page));
     }
 
     [Test]

@@ -27,9 +27,13 @@ public sealed class BatchScenarios
     }
 
     [Test]
-    public void GetMany_OnASlowLink_ReadsAllKeys([Values(2_000, 50_000, 200_000)] int length, [Values(0, 1)] int clients)
+    public void GetMany_OnASlowLink_ReadsAllKeys(
+        [Values(2_000, 50_000, 200_000)] int length,
+        [Values(0, 1)] int clients,
+        [Values(2, 3)] int servers
+    )
     {
-        using var cluster = Form(clients, out var cache);
+        using var cluster = Form(clients, out var cache, servers);
         Await(cluster, cache.SetManyAsync(Keys.Select(key => new Entry(key, new byte[length]))).AsTask());
         cluster.Members.Network.BytesPerSecond = SlowBytesPerSecond;
 
@@ -182,9 +186,9 @@ public sealed class BatchScenarios
         Assert.That(port.Ask("EXISTS " + string.Join(' ', Keys)), Is.EqualTo($"{Keys.Length}"));
     }
 
-    private static CacheCluster Form(int clients, out IDistCache cache)
+    private static CacheCluster Form(int clients, out IDistCache cache, int servers = 2)
     {
-        var cluster = new CacheCluster(2, sizeLimit: 64 << 20, clients: clients).Form();
+        var cluster = new CacheCluster(servers, sizeLimit: 64 << 20, clients: clients).Form();
         cache = CacheCluster.CacheOf(clients > 0 ? cluster.Clients[0] : cluster.Servers[0]).Caches.Items;
         return cluster;
     }

@@ -322,7 +322,7 @@ internal sealed class VersionedCache(
         }
 
         var isRepeated = batch is not null && maximumLength == 0;
-        var mode = ReadMode.Get with { IsForAtomic = CertainRead.IsRunning, MaximumLength = maximumLength };
+        var mode = ReadMode.Get with { IsForAtomic = CertainRead.IsRunning, MaximumLength = maximumLength, IsPaced = isRepeated };
         if (mode.IsForAtomic && RunningUpdate.Current is { } update)
         {
             await update.WaitForTurnAsync(data.UpdateTurns, bytes, _time, cancellationToken).ConfigureAwait(false);

@@ -120,40 +120,6 @@ internal sealed class ClaimedCallTests(CacheKind kind) : ExtensionTest(kind)
         );
 
     [Test]
-    public async Task Many_KeyThatQueuesBehindARun_GetsItsWholeFactoryTimeout()
-    {
-        Configure = static options => options.FactoryTimeout = TimeSpan.FromSeconds(10);
-        var (first, second) = (new Gate(), new Gate());
-        var (delayed, isQueued) = (new TaskCompletionSource(), false);
-        var cache = new AlteringCache(Cache)
-        {
-            Before = key => key == "2" ? delayed.Task : Task.CompletedTask,
-            InFactory = key => isQueued |= key == "2",
-        };
-        var call = cache.GetOrCreateManyAsync(
-            [1, 2],
-            static id => $"{id}",
-            async (ids, token) =>
-            {
-                await (ids[0] == 1 ? first : second).PassAsync(token);
-                return ids.ToDictionary(static id => id);
-            },
-            cancellationToken: Token
-        );
-        await first.ReachedAsync();
-        delayed.SetResult();
-        await Wait.UntilAsync(() => isQueued);
-        foreach (var gate in new[] { first, second })
-        {
-            await gate.ReachedAsync();
-            Time.Advance(TimeSpan.FromSeconds(7));
-            gate.Open();
-        }
-
-        Assert.That(await call, Has.Count.EqualTo(2));
-    }
-
-    [Test]
     public async Task TryGet_BehindADecoratorThatDropsTheFlags_KeepsTheStaleObject()
     {
         await ExpireAsync("k1");

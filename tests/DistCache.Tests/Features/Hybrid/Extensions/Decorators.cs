@@ -45,34 +45,16 @@ internal sealed class AlteringCache(HybridCache inner) : HybridCache
 {
     public const string Tag = "added";
 
-    public Func<string, Task> Before { get; init; } = static _ => Task.CompletedTask;
-
-    public Action<string>? InFactory { get; init; }
-
     public Func<HybridCacheEntryOptions?, HybridCacheEntryOptions?> Options { get; init; } = static options => options;
 
-    public override async ValueTask<T> GetOrCreateAsync<TState, T>(
+    public override ValueTask<T> GetOrCreateAsync<TState, T>(
         string key,
         TState state,
         Func<TState, CancellationToken, ValueTask<T>> factory,
         HybridCacheEntryOptions? options = null,
         IEnumerable<string>? tags = null,
         CancellationToken cancellationToken = default
-    )
-    {
-        await Before(key);
-        return await inner.GetOrCreateAsync(
-            key,
-            token =>
-            {
-                InFactory?.Invoke(key);
-                return factory(state, token);
-            },
-            Options(options),
-            [Tag, .. tags ?? []],
-            cancellationToken
-        );
-    }
+    ) => inner.GetOrCreateAsync(key, state, factory, Options(options), [Tag, .. tags ?? []], cancellationToken);
 
     public override ValueTask SetAsync<T>(
         string key,
