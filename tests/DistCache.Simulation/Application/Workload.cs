@@ -14,7 +14,7 @@ namespace DistCache.Simulation.Application;
 /// </summary>
 internal sealed class Workload
 {
-    /// <summary>A row is a number that each update increments. Rows start this far apart, so an object under a wrong id is noticed.</summary>
+    /// <summary>A row is a number that each update increments. Rows start this far apart, so mixed-up ids are noticed.</summary>
     private const int RowSpacing = 1_000_000;
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(40);
