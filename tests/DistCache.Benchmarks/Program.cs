@@ -63,6 +63,10 @@ Console.Error.WriteLine(
       delay=1                      milliseconds of delay each way
       set=KEY=VALUE                a node setting, such as Cluster:LeanCarrier=false
 
+    Arguments of peer many:
+      delay=1                      milliseconds of delay each way
+      rounds=9 warmup=8            rounds, and seconds of warm-up, for each cache
+
     Arguments of peer pods (Linux; the exit code is 1 if a request failed or was wrong):
       cpu=0.25 pods=3 rate=15      cores per pod; pods and requests per second on each side
       warmup=180 steady=60 runs=3  seconds of the first two phases; runs for the medians

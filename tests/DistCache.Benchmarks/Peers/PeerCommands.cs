@@ -1,5 +1,6 @@
 using DistCache.Benchmarks.Peers.Everyday;
 using DistCache.Benchmarks.Peers.Farm;
+using DistCache.Benchmarks.Peers.Many;
 using DistCache.Benchmarks.Peers.Pods;
 
 namespace DistCache.Benchmarks.Peers;
@@ -14,6 +15,8 @@ internal static class PeerCommands
         ["farm-instance"] = FarmInstance.Serve,
         ["everyday"] = arguments => EverydayNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["site-instance"] = SiteInstance.Serve,
+        ["many"] = arguments => ManyNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
+        ["many-instance"] = ManyInstance.Serve,
         ["pods"] = arguments => PodNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["get"] = arguments => GetNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["set"] = arguments => SetNumbers.RunAsync(arguments).GetAwaiter().GetResult(),

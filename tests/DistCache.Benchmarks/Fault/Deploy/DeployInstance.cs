@@ -1,5 +1,6 @@
 using System.Text.Json;
 using DistCache.Benchmarks.Peers.Everyday;
+using DistCache.Benchmarks.Peers.Many;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
@@ -21,6 +22,10 @@ internal enum DeployStep
     ReadFootprint,
     FillBothSides,
     TakeTurn,
+
+    // Only a ManyInstance follows these orders.
+    WritePage,
+    ReadPage,
 }
 
 internal sealed record DeployOrder(
@@ -29,7 +34,8 @@ internal sealed record DeployOrder(
     int GetsPerSecond = 50,
     int WritesPerSecond = 0,
     Dictionary<int, int>? Versions = null,
-    Turn? Turn = null
+    Turn? Turn = null,
+    Page? Page = null
 );
 
 /// <summary>An outdated entry is older than its last acknowledged write.</summary>
