@@ -1,7 +1,9 @@
 using System.Diagnostics;
 using DistCache;
+using DistCache.HybridExtensions;
 using Microsoft.AspNetCore.OutputCaching;
 using Microsoft.AspNetCore.SignalR;
+using Microsoft.Extensions.Caching.Hybrid;
 
 namespace WebApp;
 
@@ -18,6 +20,7 @@ internal sealed record Reading(Product Product, string Source, double Millisecon
 internal sealed class Catalogue(
     Database database,
     SourcedCache<string, Product> products,
+    HybridCache listings,
     IDistCache locks,
     IOutputCacheStore pages,
     IHubContext<PriceHub, IPriceWatcher> watchers,
@@ -41,6 +44,19 @@ internal sealed class Catalogue(
     /// <summary>No other instance answers so fast.</summary>
     private static readonly TimeSpan ShortestAnswer = TimeSpan.FromMicroseconds(50);
 
+    /// <summary>The product list. One query loads the products that are not cached.</summary>
+    public async Task<Product[]> ListAsync(CancellationToken cancellationToken)
+    {
+        var found = await listings.GetOrCreateManyAsync(
+            Database.Ids,
+            ListingKeyOf,
+            database.ReadManyAsync,
+            cancellationToken: cancellationToken
+        );
+        return [.. Database.Ids.Where(found.ContainsKey).Select(id => found[id])];
+    }
+
+    /// <summary>The current prices for the tills. Each product is read and timed separately.</summary>
     public async Task<Reading[]> ReadAllAsync(CancellationToken cancellationToken) =>
         await Task.WhenAll(Database.Ids.Select(id => ReadAsync(id, cancellationToken)));
 
@@ -57,11 +73,17 @@ internal sealed class Catalogue(
             ?? throw new TimeoutException($"The price of {id} is being changed.");
         var product = await FindAsync(id, cancellationToken);
         var cents = Math.Clamp(product.Cents + by, LowestCents, HighestCents);
-        await products.SetAsync(id, product with { Cents = cents }, cancellationToken);
+        var changed = product with { Cents = cents };
+        await products.SetAsync(id, changed, cancellationToken);
+
+        // Replace the listing instead of removing it: with write-behind, the database may still have the old price.
+        await listings.SetAsync(ListingKeyOf(id), changed, cancellationToken: CancellationToken.None);
         await pages.EvictByTagAsync(PageTag, CancellationToken.None);
         await watchers.Clients.All.PriceChanged(id, cents);
         return cents;
     }
+
+    private static string ListingKeyOf(string id) => $"listing:{id}";
 
     private async Task<Reading> ReadAsync(string id, CancellationToken cancellationToken)
     {

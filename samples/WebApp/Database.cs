@@ -67,19 +67,37 @@ internal sealed class Database(DbDataSource source)
         }
     }
 
-    /// <summary>How often this instance has read a product.</summary>
+    /// <summary>How often this instance has called <see cref="ReadAsync"/> for a product.</summary>
     public int CountReads(string id) => _reads.GetValueOrDefault(id);
 
     public async Task<Product?> ReadAsync(string id, CancellationToken cancellationToken)
     {
         _reads.AddOrUpdate(id, 1, static (_, count) => count + 1);
+        return (await ReadManyAsync([id], cancellationToken)).GetValueOrDefault(id);
+    }
+
+    /// <summary>Reads one or more products in one query, and omits unknown ids.</summary>
+    public async Task<Dictionary<string, Product>> ReadManyAsync(IReadOnlyList<string> ids, CancellationToken cancellationToken)
+    {
         await Task.Delay(ReadTime, cancellationToken);
-        await using var command = source.CreateCommand("SELECT name, species, sowing, cents FROM distcache_shop WHERE id = @id");
-        Add(command, "id", id);
+        var parameters = string.Join(", ", ids.Select(static (_, i) => $"@id{i}"));
+        await using var command = source.CreateCommand(
+            $"SELECT id, name, species, sowing, cents FROM distcache_shop WHERE id IN ({parameters})"
+        );
+        foreach (var (i, id) in ids.Index())
+        {
+            Add(command, $"id{i}", id);
+        }
+
+        Dictionary<string, Product> products = [];
         await using var reader = await command.ExecuteReaderAsync(cancellationToken);
-        return await reader.ReadAsync(cancellationToken)
-            ? new Product(id, reader.GetString(0), reader.GetString(1), reader.GetString(2), reader.GetInt32(3))
-            : null;
+        while (await reader.ReadAsync(cancellationToken))
+        {
+            var id = reader.GetString(0);
+            products[id] = new Product(id, reader.GetString(1), reader.GetString(2), reader.GetString(3), reader.GetInt32(4));
+        }
+
+        return products;
     }
 
     /// <summary>Writes a product, but only over a lower version: a save that arrives late changes nothing.</summary>

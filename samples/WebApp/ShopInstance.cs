@@ -42,6 +42,7 @@ internal static class ShopInstance
 
         var folder = builder.Configuration["Folder"]!;
         builder.AddDistCache(static options => options.Hybrid.SkipLossyResults = true);
+        builder.Services.AddDistCacheHybridCache();
         builder.Services.AddDistCacheOutputCache();
         builder.Services.AddOutputCache();
         builder.Services.AddSession();
@@ -131,7 +132,7 @@ internal static class ShopInstance
     private static void MapPage(WebApplication app, int number) =>
         app.MapGet("/", async (HttpContext context, Catalogue catalogue, CancellationToken token) =>
             {
-                var products = (await catalogue.ReadAllAsync(token)).Select(static reading => reading.Product).ToArray();
+                var products = await catalogue.ListAsync(token);
                 return new RazorComponentResult<ShopPage>(
                     new
                     {

@@ -113,6 +113,24 @@ internal sealed class ShopFarmTests
     }
 
     [Test]
+    public async Task ProductList_AfterAPriceChangeThatIsWrittenBehind_HasTheNewPriceAtAnotherInstance()
+    {
+        await using var shop = new Shop("--WriteBehind=true");
+        using var client = new HttpClient { BaseAddress = new Uri(await shop.WaitForUrlAsync()) };
+        Assert.That(await ListPricesAsync(), Is.EqualTo(["2.40", "1.90", "1.60", "1.20", "3.10", "2.80"]), () => shop.Log);
+
+        await SampleInstance.ReadAsync(client.PostAsJsonAsync("/instances/2/api/prices/pea", new { By = 10 }));
+
+        Assert.That(await ListPricesAsync(), Is.EqualTo(["2.40", "2.00", "1.60", "1.20", "3.10", "2.80"]), () => shop.Log);
+
+        async Task<string[]> ListPricesAsync()
+        {
+            var page = WebUtility.HtmlDecode(await client.GetStringAsync("/instances/1/"));
+            return [.. Regex.Matches(page, "class=\"price\">€([0-9.]+)").Select(static match => match.Groups[1].Value)];
+        }
+    }
+
+    [Test]
     public async Task Forms_WithoutATokenOrWithBadText_AreRefused()
     {
         await using var shop = new Shop();
