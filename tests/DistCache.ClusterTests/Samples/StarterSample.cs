@@ -106,11 +106,11 @@ internal sealed class StarterSample(string library, params string[] switches) : 
         Seal();
     }
 
-    /// <summary>Publishes the sample with Native AOT, and returns the warnings.</summary>
-    public Task<string[]> PublishNativeAsync()
+    /// <summary>Publishes a variant of the sample with Native AOT, and returns the warnings.</summary>
+    public Task<string[]> PublishNativeAsync(string program)
     {
         _isNative = true;
-        return DotNet.PublishNativeAsync(WriteProject(program: null), ContentRoot);
+        return DotNet.PublishNativeAsync(WriteProject(program), ContentRoot);
     }
 
     public void Dispose()

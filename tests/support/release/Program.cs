@@ -8,6 +8,7 @@ using System.Security.Claims;
 using System.Security.Cryptography;
 using System.Text;
 using DistCache;
+using DistCache.HybridExtensions;
 using Medallion.Threading;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.SignalR;
@@ -44,6 +45,7 @@ if (toolPath is not null)
 }
 
 await UseCachesAsync(first.Services, second.Services);
+await UseHybridExtensionsAsync(first.Services.GetRequiredService<HybridCache>(), second.Services.GetRequiredService<HybridCache>());
 await UseClusterAsync(first.Services, second.Services);
 await UseWebFarmAsync(first.Urls.Single(), second.Urls.Single());
 
@@ -117,6 +119,35 @@ async Task UseCachesAsync(IServiceProvider one, IServiceProvider other)
 
     async Task<string> ReadDrinkAsync(HybridCache cache) =>
         (await cache.GetOrCreateAsync("drink", _ => ValueTask.FromResult(new Product("none")), cancellationToken: token)).Name;
+}
+
+async Task UseHybridExtensionsAsync(HybridCache one, HybridCache other)
+{
+    await ListAsync(one, [1, 2], "tea");
+    Expect("GetOrCreateManyAsync", "tea tea milk", await ListAsync(other, [1, 2, 3], "milk"));
+    Expect("TryGetAsync", (true, new Product("milk")), await one.TryGetAsync<Product>("listing:3", token));
+
+    var draft = await one.GetOrCreateAsync(
+        "draft",
+        (context, _) =>
+        {
+            context.DoNotCache();
+            return ValueTask.FromResult("juice");
+        },
+        cancellationToken: token
+    );
+    Expect("A factory's context", ("juice", false), (draft, (await one.TryGetAsync<string>("draft", token)).Found));
+
+    async Task<string> ListAsync(HybridCache cache, int[] ids, string name)
+    {
+        var products = await cache.GetOrCreateManyAsync(
+            ids,
+            id => $"listing:{id}",
+            (missing, _) => Task.FromResult(missing.ToDictionary(id => id, _ => new Product(name))),
+            cancellationToken: token
+        );
+        return string.Join(' ', ids.Select(id => products[id].Name));
+    }
 }
 
 async Task UseClusterAsync(IServiceProvider one, IServiceProvider other)
