@@ -10,6 +10,7 @@ using static System.TimeSpan;
 namespace DistCache.Simulation.Application;
 
 /// <summary>The extension methods of <c>HybridCache</c> on three servers and a client, with 1 ms each way.</summary>
+[Category("Slow")]
 public sealed class HybridExtensionScenarios
 {
     private const int Client = 3;
