@@ -39,7 +39,7 @@ internal sealed class BatchKey(BatchWindow window)
         EndLookup();
     }
 
-    /// <summary>Completes when no other key is likely to join this key's chunk; null if that cannot be known. Read it before resolving.</summary>
+    /// <summary>Completes when no other key is likely to join this key's chunk; null once this key is resolved.</summary>
     public Task? Gathered =>
         Volatile.Read(ref _isResolved) ? null
         : Volatile.Read(ref _isLookedUp) ? window.Unresolved.Task

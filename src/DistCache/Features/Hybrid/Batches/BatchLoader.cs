@@ -17,7 +17,7 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
     private bool _isRunning;
     private volatile bool _isStopped;
 
-    /// <summary>The call has failed, so its caller may be using the factory's services again. After a success, refreshes may follow.</summary>
+    /// <summary>Starts no further run. The call has failed, so its caller may be using the services of the factory again.</summary>
     public void Stop() => _isStopped = true;
 
     /// <summary>The factory of one key.</summary>

@@ -51,7 +51,7 @@ internal sealed class BatchLookup<TId, T>(HybridCache cache, TId[] ids, BatchLoa
         return objects;
     }
 
-    /// <summary>Returns the calls that remain. L1 hits take no place in a window, so a few misses among many IDs share a factory run.</summary>
+    /// <summary>Returns the calls that remain. L1 hits take no place in a window, so scattered misses share a factory run.</summary>
     private IEnumerable<Call> AnswerFromL1(
         Func<TId, string> keyOf,
         Func<TId, IEnumerable<string>?>? tagsOf,

@@ -27,7 +27,7 @@ internal sealed class BatchWindow(int keys)
     /// <inheritdoc cref="BatchKey.Resolve"/>
     public Countdown Unresolved { get; } = new(keys);
 
-    /// <summary>All keys may move a value of this length at once. Longer values take turns, or they would time out on a slow link.</summary>
+    /// <summary>All keys may move a value of this length at once. Longer values take turns, because the link may be slow.</summary>
     public int UnpacedBytes { get; } = BatchCall.MaximumUnknownLength(keys);
 
     /// <summary>Paces what is moved before the factory runs.</summary>

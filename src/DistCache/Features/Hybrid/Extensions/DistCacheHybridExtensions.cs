@@ -12,7 +12,7 @@ public static class DistCacheHybridExtensions
     /// <param name="key">The key.</param>
     /// <param name="cancellationToken">Cancels the call.</param>
     /// <returns>Whether the key is cached, and its object. A cached null counts as found.</returns>
-    /// <exception cref="DistCacheUnavailableException">No owner answered, and <c>Replication.OnReadFailure</c> is not <c>Miss</c>.</exception>
+    /// <exception cref="DistCacheUnavailableException">No owner answered. See <c>Replication.OnReadFailure</c>.</exception>
     public static ValueTask<(bool Found, T? Value)> TryGetAsync<T>(
         this HybridCache cache,
         string key,
@@ -26,7 +26,7 @@ public static class DistCacheHybridExtensions
             : LinkedCalls.ProbeAsync<T>(cache, key, options: null, cancellationToken);
     }
 
-    /// <summary>Gets many objects, and loads the missing ones together. Each object is an ordinary entry with stampede protection.</summary>
+    /// <summary>Gets many objects, and loads the missing ones together. Each object is an ordinary entry.</summary>
     /// <typeparam name="TId">The type of the IDs.</typeparam>
     /// <typeparam name="T">The type of the objects.</typeparam>
     /// <param name="cache">The cache.</param>

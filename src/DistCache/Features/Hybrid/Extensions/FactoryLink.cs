@@ -38,7 +38,7 @@ internal sealed class FactoryLink(CacheScope scope, string key)
 
         if (link._entry != (scope, key))
         {
-            // A decorator may write entries of its own. But if its tenant has changed while the factory ran, the result must not be written.
+            // A decorator may write entries of its own. But the result is dropped if its tenant has changed meanwhile.
             return typeof(T) == link._storedType && (typeof(T) != link._result.Type || Equals(link._result.Value, value));
         }
 

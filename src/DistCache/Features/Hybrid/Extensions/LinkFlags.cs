@@ -35,7 +35,7 @@ internal static class LinkFlags
         };
     }
 
-    /// <summary><see cref="Probe"/>, <see cref="Context"/>, or none. An application's <c>~Flag</c> sets both bits, and marks nothing.</summary>
+    /// <summary><see cref="Probe"/>, <see cref="Context"/>, or none. Both bits, as in <c>~Flag</c>, mark nothing.</summary>
     public static HybridCacheEntryFlags KindOf(HybridCacheEntryFlags flags) =>
         (flags & (Probe | Context)) is (Probe or Context) and var kind ? kind : HybridCacheEntryFlags.None;
 

@@ -55,7 +55,7 @@ internal readonly record struct ReadMode
     /// <summary>Without <see cref="Reserve"/>, the owners omit a value above this length in the same way; 0 for no limit.</summary>
     public int MaximumLength { get; init; }
 
-    /// <summary>A batch counts the reply as bytes in flight. The read is not hedged, because the losing reply would not be counted.</summary>
+    /// <summary>A batch counts the reply as bytes in flight. The read is not hedged: the losing reply would not be counted.</summary>
     public bool IsPaced { get; init; }
 }
 
