@@ -274,12 +274,10 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
 
     /// <summary>True if the peer has spoken HTTP/2, and has then closed the connection without an error, as a stopping node does.</summary>
     private bool IsEndOfHttp2(Exception exception) =>
-        (_tls is not null || _socket is { BeganWithSettings: true })
-        && (
-            Find<HttpProtocolException>(exception) is { } error
-                ? error.ErrorCode is NoError or RefusedStream
-                : Find<IOException>(exception) is not null || Find<HttpRequestException>(exception) is not null
-        );
+        Find<HttpProtocolException>(exception) is { } error
+            ? error.ErrorCode is NoError or RefusedStream
+            : (_tls is not null || _socket is { BeganWithSettings: true })
+                && (Find<IOException>(exception) is not null || Find<HttpRequestException>(exception) is not null);
 
     private static T? Find<T>(Exception? exception)
         where T : Exception

@@ -127,6 +127,7 @@ internal sealed class DerivedTlsTests(DataCarrier carrier) : SecurityTest(carrie
     [TestCase(Encrypted, "160303007A02", Description = "a part of ServerHello")]
     [TestCase(Clear, "000000040000000000", Description = "SETTINGS")]
     [TestCase(Clear, "000000040000000000" + "000008070000000000" + "0000000000000000", Description = "SETTINGS, GOAWAY")]
+    [TestCase(Clear, "000008070000000000" + "0000000000000000", Description = "GOAWAY of a node that stops before its SETTINGS")]
     public async Task Peer_ThatEndsInTheMiddleOfItsAnswer_IsNoRefusal(string settings, string answer)
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
