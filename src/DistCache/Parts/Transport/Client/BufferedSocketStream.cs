@@ -13,6 +13,10 @@ namespace DistCache.Transport;
 internal sealed class BufferedSocketStream(Socket socket, WriteLoopGate? gate = null) : NetworkStream(socket, ownsSocket: true)
 {
     private const byte SettingsFrame = 4;
+    private const byte GoAwayFrame = 7;
+
+    /// <summary>The length of a GOAWAY up to the end of its error code.</summary>
+    private const int GoAwayBytes = 17;
 
     private readonly byte[] _bytes = new byte[64 << 10];
     private int _start;
@@ -22,8 +26,11 @@ internal sealed class BufferedSocketStream(Socket socket, WriteLoopGate? gate = 
     /// <summary>The first byte that the peer has sent; null while it has sent nothing.</summary>
     public byte? FirstByte => _firstByte < 0 ? null : (byte)_firstByte;
 
-    /// <summary>True if the peer began with the frame SETTINGS of HTTP/2. A server of HTTP/1.1 may begin with GOAWAY instead.</summary>
-    public bool BeganWithSettings { get; private set; }
+    /// <summary>
+    /// True if the peer began with the frame SETTINGS, or with a GOAWAY without an error, as a stopping node may. The GOAWAY of an HTTP/1.1
+    /// server has an error code.
+    /// </summary>
+    public bool SpeaksHttp2 { get; private set; }
 
     public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
         _start < _end ? new ValueTask<int>(Take(buffer.Span)) : FillAsync(buffer, cancellationToken);
@@ -37,7 +44,9 @@ internal sealed class BufferedSocketStream(Socket socket, WriteLoopGate? gate = 
         var read = await base.ReadAsync(_bytes, cancellationToken).ConfigureAwait(false);
         if (_firstByte < 0 && read > 0)
         {
-            BeganWithSettings = _bytes.AsSpan(0, read) is [0, _, _, SettingsFrame, ..];
+            var start = _bytes.AsSpan(0, read);
+            var isGoAway = read >= GoAwayBytes && start is [0, _, _, GoAwayFrame, ..];
+            SpeaksHttp2 = isGoAway ? start[..GoAwayBytes] is [.., 0, 0, 0, 0] : start is [0, _, _, SettingsFrame, ..];
             _firstByte = _bytes[0];
         }
 

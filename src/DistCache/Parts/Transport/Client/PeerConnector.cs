@@ -276,7 +276,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     private bool IsEndOfHttp2(Exception exception) =>
         Find<HttpProtocolException>(exception) is { } error
             ? error.ErrorCode is NoError or RefusedStream
-            : (_tls is not null || _socket is { BeganWithSettings: true })
+            : (_tls is not null || _socket is { SpeaksHttp2: true })
                 && (Find<IOException>(exception) is not null || Find<HttpRequestException>(exception) is not null);
 
     private static T? Find<T>(Exception? exception)

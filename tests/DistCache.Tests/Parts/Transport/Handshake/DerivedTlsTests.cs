@@ -128,6 +128,7 @@ internal sealed class DerivedTlsTests(DataCarrier carrier) : SecurityTest(carrie
     [TestCase(Clear, "000000040000000000", Description = "SETTINGS")]
     [TestCase(Clear, "000000040000000000" + "000008070000000000" + "0000000000000000", Description = "SETTINGS, GOAWAY")]
     [TestCase(Clear, "000008070000000000" + "0000000000000000", Description = "GOAWAY of a node that stops before its SETTINGS")]
+    [Repeat(20)] // The exception of the HTTP client depends on whether the answer arrives before the request is sent.
     public async Task Peer_ThatEndsInTheMiddleOfItsAnswer_IsNoRefusal(string settings, string answer)
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
