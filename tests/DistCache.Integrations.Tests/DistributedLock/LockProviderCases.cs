@@ -261,6 +261,7 @@ internal abstract class LockProviderCases
     public void CreateLock_NullName_Throws() => Assert.That(() => Providers[0].CreateLock(null!), Throws.ArgumentNullException);
 
     [TestCaseSource(nameof(OddNameKinds))]
+    [NonParallelizable] // StackExchange.Redis can fail the command that is queued behind one of a megabyte.
     public async Task CreateLock_OddName_IsOneLockAndDiffersFromASimilarName(string kind)
     {
         var (name, similar) = (OddNames[kind]("1"), OddNames[kind]("2"));
