@@ -290,7 +290,7 @@ internal sealed class ClusterHybridCache : HybridCache
             make = new FactoryLink(_scope, key!).Connect(make.Make) with { IsProbe = kind == LinkFlags.Probe };
         }
 
-        if (BatchKey.Current is { } batch)
+        if (BatchKey.Current is { IsResolved: false } batch)
         {
             batch.Window.Store = _store;
             make = make with { Batch = batch };

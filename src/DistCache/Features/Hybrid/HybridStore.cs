@@ -72,6 +72,8 @@ internal sealed class HybridStore(
 
     public LogThrottle BadKeys { get; } = new(ReportInterval, time);
 
+    public LogThrottle ChangedKeys { get; } = new(ReportInterval, time);
+
     public LogThrottle LargeObjects { get; } = new(ReportInterval, time);
 
     public LogThrottle LargeLocalObjects { get; } = new(ReportInterval, time);

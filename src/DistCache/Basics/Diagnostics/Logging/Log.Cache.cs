@@ -131,6 +131,14 @@ internal static partial class Log
     public static partial void ContextNotUnderstood(ILogger logger, Version? version);
 
     [LoggerMessage(
+        634,
+        LogLevel.Warning,
+        "A factory's result of type {Type} was not cached, because a HybridCache decorator used a different key in SetAsync than in "
+            + "GetOrCreateAsync. Keep the key prefix, such as the tenant, unchanged while a factory with a context runs."
+    )]
+    public static partial void ResultUnderOtherKey(ILogger logger, Type type);
+
+    [LoggerMessage(
         640,
         LogLevel.Warning,
         "OutputCacheOptions.SizeLimit is {Bytes} bytes, but has no effect: "

@@ -19,6 +19,9 @@ internal sealed class BatchKey(BatchWindow window)
 
     public BatchWindow Window => window;
 
+    /// <inheritdoc cref="Resolve"/>
+    public bool IsResolved => Volatile.Read(ref _isResolved);
+
     /// <summary>The batch factory need not wait for this key.</summary>
     public void EndLookup()
     {
@@ -41,7 +44,7 @@ internal sealed class BatchKey(BatchWindow window)
 
     /// <summary>Completes when no other key is likely to join this key's chunk; null once this key is resolved.</summary>
     public Task? Gathered =>
-        Volatile.Read(ref _isResolved) ? null
+        IsResolved ? null
         : Volatile.Read(ref _isLookedUp) ? window.Unresolved.Task
         : window.Lookups.Task;
 }

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using DistCache.Diagnostics;
 using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
@@ -39,7 +40,13 @@ internal sealed class FactoryLink(CacheScope scope, string key)
         if (link._entry != (scope, key))
         {
             // A decorator may write entries of its own. But the result is dropped if its tenant has changed meanwhile.
-            return typeof(T) == link._storedType && (typeof(T) != link._result.Type || Equals(link._result.Value, value));
+            var isResult = typeof(T) == link._storedType && (typeof(T) != link._result.Type || Equals(link._result.Value, value));
+            if (isResult && scope.Store.ChangedKeys.TryPass())
+            {
+                Log.ResultUnderOtherKey(scope.Store.Logger, typeof(T));
+            }
+
+            return isResult;
         }
 
         link._captured = (settings, tags);

@@ -20,8 +20,7 @@ internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Fu
     /// <summary>Runs the function for at most <see cref="HybridOptions.FactoryTimeout"/>.</summary>
     public async ValueTask<T> RunAsync(HybridStore store, CancellationToken cancellationToken)
     {
-        // The loader of a batch limits each run of the application's factory, so a key's time in its queue does not count.
-        if (store.Options.FactoryTimeout is not { } timeout || Batch is not null)
+        if (store.Options.FactoryTimeout is not { } timeout)
         {
             return await Make(cancellationToken).ConfigureAwait(false);
         }
@@ -32,6 +31,11 @@ internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Fu
         try
         {
             return await running.WaitAsync(timeout, store.Time, cancellationToken).ConfigureAwait(false);
+        }
+        catch (TimeoutException) when (Batch is { IsResolved: true })
+        {
+            // The loader of a batch limits each run of the application's factory, so a key's time in its queue does not count.
+            return await running.ConfigureAwait(false);
         }
         catch (Exception exception) when (!running.IsCompleted)
         {

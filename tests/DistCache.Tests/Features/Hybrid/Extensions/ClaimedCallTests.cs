@@ -156,6 +156,46 @@ internal sealed class ClaimedCallTests(CacheKind kind) : ExtensionTest(kind)
         });
         PrefixingCache.Tenant.Value = "other";
         Assert.That((await cache.TryGetAsync<string>("k")).Found, Is.False);
+        Assert.That(Log.Lines, Has.One.Contains("different key in SetAsync"));
+    }
+
+    [Test]
+    public Task Many_BehindADecoratorWhoseOwnFactoryHangs_KeepsTheFactoryTimeout()
+    {
+        Configure = static options => options.FactoryTimeout = TimeSpan.FromMilliseconds(50);
+        var cache = new AlteringCache(Cache) { Before = () => DecideAsync("tenant", gate: new Gate()) };
+        return Assert.ThatAsync(
+            () =>
+                cache.GetOrCreateManyAsync(["a"], static id => id, static (_, _) => Task.FromResult<Dictionary<string, int>>([])).AsTask(),
+            Throws.TypeOf<TimeoutException>()
+        );
+    }
+
+    [Test]
+    public async Task Many_WaitsForLossyResults_LoadsItsOwnObjects()
+    {
+        Configure = static options => options.SkipLossyResults = true;
+        var gate = new Gate();
+        var first = LoadAsync("first");
+        await gate.ReachedAsync();
+        var second = LoadAsync("second");
+        gate.Open();
+        Assert.That((await first).Values.Select(static lossy => lossy.Text), Is.EqualTo(["first", "first"]));
+        Assert.That((await second).Values.Select(static lossy => lossy.Text), Is.EqualTo(["second", "second"]));
+
+        Task<IReadOnlyDictionary<string, Lossy>> LoadAsync(string text) =>
+            Cache
+                .GetOrCreateManyAsync(
+                    ["a", "b"],
+                    static id => id,
+                    async (ids, cancel) =>
+                    {
+                        await gate.PassAsync(cancel);
+                        return ids.ToDictionary(static id => id, _ => Lossy.Of(text));
+                    },
+                    cancellationToken: Token
+                )
+                .AsTask();
     }
 
     private async Task ExpireAsync(params string[] keys)
@@ -167,5 +207,14 @@ internal sealed class ClaimedCallTests(CacheKind kind) : ExtensionTest(kind)
         }
 
         Time.Advance(TimeSpan.FromSeconds(2));
+    }
+
+    private sealed class Lossy
+    {
+        private string? _hidden;
+
+        public string? Text => _hidden?.Trim();
+
+        public static Lossy Of(string text) => new() { _hidden = text };
     }
 }

@@ -47,14 +47,20 @@ internal sealed class AlteringCache(HybridCache inner) : HybridCache
 
     public Func<HybridCacheEntryOptions?, HybridCacheEntryOptions?> Options { get; init; } = static options => options;
 
-    public override ValueTask<T> GetOrCreateAsync<TState, T>(
+    public Func<Task> Before { get; init; } = static () => Task.CompletedTask;
+
+    public override async ValueTask<T> GetOrCreateAsync<TState, T>(
         string key,
         TState state,
         Func<TState, CancellationToken, ValueTask<T>> factory,
         HybridCacheEntryOptions? options = null,
         IEnumerable<string>? tags = null,
         CancellationToken cancellationToken = default
-    ) => inner.GetOrCreateAsync(key, state, factory, Options(options), [Tag, .. tags ?? []], cancellationToken);
+    )
+    {
+        await Before();
+        return await inner.GetOrCreateAsync(key, state, factory, Options(options), [Tag, .. tags ?? []], cancellationToken);
+    }
 
     public override ValueTask SetAsync<T>(
         string key,

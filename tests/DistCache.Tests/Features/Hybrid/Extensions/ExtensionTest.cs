@@ -27,6 +27,8 @@ internal abstract class ExtensionTest(CacheKind kind)
 
     protected static CancellationToken Token => TestContext.CurrentContext.CancellationToken;
 
+    protected LineLogger Log { get; } = new();
+
     protected ManualTime Time { get; } = new();
 
     /// <summary>Set this and <see cref="Defaults"/> before the first use of <see cref="Cache"/>.</summary>
@@ -113,9 +115,7 @@ internal abstract class ExtensionTest(CacheKind kind)
         }
 
         var services = new ServiceCollection().AddSingleton<TimeProvider>(Time);
-        services.AddNode(seed: null, new LineLogger(), static options =>
-            (options.Cluster.Listen, options.Memory.SizeLimit) = (null, 256 << 20)
-        );
+        services.AddNode(seed: null, Log, static options => (options.Cluster.Listen, options.Memory.SizeLimit) = (null, 256 << 20));
         services.AddDistCacheHybridCache(Configure + (static options => options.MaximumWait = 4 * TestTimeout.Time));
         services.AddKeyedDistCacheHybridCache("keyed").ConfigureAll<HybridCacheOptions>(options => options.DefaultEntryOptions = Defaults);
         _provider = services.BuildServiceProvider();
