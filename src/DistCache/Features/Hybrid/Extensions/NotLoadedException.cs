@@ -1,9 +1,10 @@
 namespace DistCache.Hybrid;
 
 /// <summary>
-/// Ends a factory of an extension method without an object. A cache would store any value that the factory returned.
+/// Ends a factory of an extension method without an object. A cache would store any value that the factory returned. It is a
+/// cancellation, because FusionCache answers any other exception by reviving an expired object.
 /// </summary>
-internal sealed class NotLoadedException : KeyNotFoundException
+internal sealed class NotLoadedException : OperationCanceledException
 {
     private NotLoadedException(string message, bool isMissing)
         : base(message) => IsMissing = isMissing;

@@ -95,6 +95,19 @@ internal sealed class AnyCacheTests(CacheKind kind) : ExtensionTest(kind)
     }
 
     [Test]
+    public async Task Many_OmittedIdThatAnotherBatchAwaits_CancelsNeitherBatch([Values] bool hasTimeout)
+    {
+        Configure = options => options.FactoryTimeout = hasTimeout ? TestTimeout.Time : null;
+        var gate = new Gate();
+        var first = GetManyAsync([-1], gate.PassAsync);
+        await gate.ReachedAsync();
+        var second = GetManyAsync([-1]);
+        gate.Open();
+        Assert.That(await Task.WhenAll(first, second), Has.All.Empty);
+        Assert.That(Loaded, Is.EqualTo([-1]));
+    }
+
+    [Test]
     public async Task Many_FactoryThrows_ThrowsThatAndFreesTheKeys()
     {
         var failure = new IOException();
