@@ -109,32 +109,49 @@ internal sealed class MixedFeatureTests(string release) : IDisposable
 
     [Test]
     public async Task MissingValue_ThatOneReleaseMakes_IsAwaitedByTheOtherAndInvalidatedThere(
-        [Values("hybrid", "output", "source", "fusion")] string cache
+        [Values("hybrid", "batch", "context", "output", "source", "fusion")] string cache
     )
     {
+        var plain = cache is "batch" or "context" ? "hybrid" : cache;
         foreach (var (maker, other) in Directions)
         {
             string[] keys = [.. Enumerable.Range(0, Keys).Select(static _ => $"{TestContext.CurrentContext.Random.NextGuid()}")];
             await CallEachAsync(maker, Put, "holds");
-            var made = CallEachAsync(maker, Get, cache);
+            var made = GetEachAsync(maker);
             await WaitForEachAsync(maker, "begun", "true");
-            var awaited = CallEachAsync(other, Get, cache);
+            var awaited = GetEachAsync(other);
             await Task.Delay(Overlap);
             await CallEachAsync(maker, Delete, "holds");
             Assert.That((await made).Concat(await awaited), Is.All.EqualTo(Cluster.NameOf(maker)));
-            Assert.That(await CallEachAsync(other, Get, cache), Is.All.EqualTo(Cluster.NameOf(maker)), "The values are stored.");
+            Assert.That(await GetEachAsync(other), Is.All.EqualTo(Cluster.NameOf(maker)), "The values are stored.");
 
-            await CallAsync(maker, Delete, cache);
+            await CallAsync(maker, Delete, plain);
 
             // Only FusionCache returns before the other instances have heard of the removal.
             await (cache == "fusion" ? WaitForEachAsync(other, cache, Cluster.NameOf(other)) : Task.CompletedTask);
-            Assert.That(await CallEachAsync(other, Get, cache), Is.All.EqualTo(Cluster.NameOf(other)), "The values are made again.");
+            Assert.That(await GetEachAsync(other), Is.All.EqualTo(Cluster.NameOf(other)), "The values are made again.");
+
+            Task<string[]> GetEachAsync(int node) => CallEachAsync(node, Get, HasHybridExtensions(node) ? cache : plain);
 
             Task<string[]> CallEachAsync(int node, HttpMethod method, string path) =>
                 Task.WhenAll(keys.Select(key => CallAsync(node, method, $"{path}/{key}")));
 
             Task WaitForEachAsync(int node, string path, string body) =>
                 Task.WhenAll(keys.Select(key => WaitForAsync(node, $"{path}/{key}", body)));
+        }
+    }
+
+    [Test]
+    public async Task TryGet_FindsTheObjectOfTheOtherRelease_UntilItsTagIsRemoved()
+    {
+        foreach (var (maker, reader) in Directions.Where(direction => HasHybridExtensions(direction.To)))
+        {
+            var key = TestContext.CurrentContext.Random.NextGuid();
+            await CallAsync(maker, Get, $"hybrid/{key}");
+            Assert.That(await CallAsync(reader, Get, $"try/{key}"), Is.EqualTo(Cluster.NameOf(maker)));
+
+            await CallAsync(maker, Delete, "hybrid");
+            Assert.That(await CallAsync(reader, Get, $"try/{key}"), Is.EqualTo(HybridExtensionRoutes.Missing));
         }
     }
 
@@ -333,6 +350,8 @@ internal sealed class MixedFeatureTests(string release) : IDisposable
             }
         }
     }
+
+    private bool HasHybridExtensions(int node) => node is NewServer or NewClient || Releases.IsAtLeast(release, "0.7");
 
     private Task WaitForAsync(int node, string path, string body) =>
         _cluster.WaitUntilAsync($"{path} of {Cluster.NameOf(node)} is {body}", async () => await CallAsync(node, Get, path) == body);

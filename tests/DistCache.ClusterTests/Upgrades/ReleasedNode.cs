@@ -25,7 +25,9 @@ internal static class ReleasedNode
 
         """;
 
-    private const string FeatureHost = "var host = args[0] == FeatureNode.Role ? FeatureNode.Build(args[1..]) : ";
+    private const string FeatureBuild = "FeatureNode.Build(args[1..])";
+
+    private const string FeatureHost = $"var host = args[0] == FeatureNode.Role ? {FeatureBuild} : ";
 
     private const string FeatureReferences = """
         <ProjectReference Include="../src/*/DistCache.DistributedLock.csproj;../src/*/DistCache.FusionCache.csproj" />
@@ -108,6 +110,12 @@ internal static class ReleasedNode
             paths.Add(Path.Combine(Tests, "Node", "Additions", $"{nameof(FarmHub)}.cs"));
             node.Program = node.Program.Replace("var host = ", FeatureHost);
             project = project.Replace("</ItemGroup>", $"{FeatureReferences}</ItemGroup>");
+        }
+
+        if (Releases.IsAtLeast(release, "0.7"))
+        {
+            paths.Add(Path.Combine(Tests, "Node", "Additions", $"{nameof(HybridExtensionRoutes)}.cs"));
+            node.Program = node.Program.Replace(FeatureBuild, $"{nameof(HybridExtensionRoutes)}.Map({FeatureBuild})");
         }
 
         return new(paths.ToDictionary(static path => Path.GetFileName(path), File.ReadAllText), StringComparer.Ordinal)

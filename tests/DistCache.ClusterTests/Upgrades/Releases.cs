@@ -7,7 +7,7 @@ namespace DistCache.ClusterTests;
 internal static class Releases
 {
     /// <summary>The release from which users upgrade to this build. .ci/release reads this line, and this release's commit below.</summary>
-    public const string Previous = "0.6";
+    public const string Previous = "0.7";
 
     private static readonly Dictionary<string, string> Commits = new()
     {
@@ -17,6 +17,7 @@ internal static class Releases
         ["0.4"] = "75b3ad72b0526583f0039e546fe9d338e607a079",
         ["0.5"] = "8916d3c21e5936f40f3fbe24eb606cb828307834",
         ["0.6"] = "2ef8b4fb89ba3259e4a5f60f66fd05f25ba5768c",
+        ["0.7"] = "71694aa82655ff75a376278fb6be2248b0459342",
     };
 
     public static string CommitOf(string release) => Commits[release];

@@ -21,6 +21,7 @@ internal sealed class RollBackGuideTests
         var page = successor is null ? "docs/operating/upgrading.md" : "docs/CHANGELOG.md";
         var guide = await File.ReadAllTextAsync(RepositoryRoot.Combine(page));
         var row = Regex.Match(guide, $@"^\| {Regex.Escape(release)} or earlier \|.*", RegexOptions.Multiline).Value;
+        Assert.That(row, Is.Not.Empty, $"{page} has no row for release {release}.");
         Assert.That(Regex.Matches(row, "`(.+?)`").Select(static key => key.Groups[1].Value), Is.EquivalentTo(added));
     }
 

@@ -32,15 +32,6 @@ internal sealed class StoredValueTests
         ),
     ];
 
-    /// <summary>The previous release returns the factory's result in these further cases.</summary>
-    private static readonly Row[] MissesOfThePreviousRelease =
-    [
-        new("It never returns a changed class.", IsNoticed),
-        new("It misses an unstamped value that omits a null.", static one =>
-            one is { Write: ValueWrite.SetAsObject, Read: not NoFactory, Change: "unchanged, omits null" or "added omittable" }
-        ),
-    ];
-
     private readonly Dictionary<(int Writer, int Reader), ValueOutcome[]> _outcomes = [];
     private ValueOutcome[] _microsoft = [];
 
@@ -80,29 +71,16 @@ internal sealed class StoredValueTests
         AssertEqual(_outcomes[(Current, Current)], WithMisses(_microsoft, FactoryInsteadOfObject));
 
     [Test]
-    public void PreviousRelease_DiffersFromThisBuild_OnlyAsListed()
-    {
-        var expected = WithMisses(_outcomes[(Current, Current)], MissesOfThePreviousRelease)
-            .Select(static one => one with { IsKept = one.Result != ValueOutcome.FromFactory || !IsLostByAMiss(one.Case) });
-        AssertEqual(_outcomes[(Previous, Previous)], [.. expected]);
-
-        // The previous release replaces the stored object with null, and hides it behind a new object of the same class.
-        static bool IsLostByAMiss(ValueCase one) =>
-            one
-                is ({ Read: NullFactory } and not { Change: "added to a struct", Container: "alone" })
-                    or { Change: "unchanged, omits null", Read: EmptyFactory or LoadingFactory };
-    }
+    public void PreviousRelease_ReadsItsValues_LikeThisBuild() =>
+        AssertEqual(_outcomes[(Previous, Previous)], _outcomes[(Current, Current)]);
 
     [Test]
     public void PreviousRelease_ReadsTheValuesOfThisBuild_LikeItsOwn() =>
         AssertEqual(_outcomes[(Current, Previous)], _outcomes[(Previous, Previous)]);
 
     [Test]
-    public void ThisBuild_ReadsTheValuesOfThePreviousRelease_LikeItsOwn_ExceptAsListed() =>
-        AssertEqual(
-            _outcomes[(Previous, Current)],
-            WithMisses(_outcomes[(Current, Current)], [new("It stores no enum names.", static one => IsNoticed(one) && HasEnum(one))])
-        );
+    public void ThisBuild_ReadsTheValuesOfThePreviousRelease_LikeItsOwn() =>
+        AssertEqual(_outcomes[(Previous, Current)], _outcomes[(Current, Current)]);
 
     /// <summary>Whether the change runs the factory. A value that is stored as object is judged by its members alone.</summary>
     private static bool IsNoticed(ValueCase one) =>

@@ -15,7 +15,7 @@ namespace DistCache.ClusterTests;
 /// </summary>
 internal sealed class FactoryRoutes(IConfiguration configuration)
 {
-    private const string Tag = "made";
+    public const string Tag = "made";
 
     private static readonly TimeSpan Lifetime = TimeSpan.FromHours(1);
 
@@ -62,7 +62,7 @@ internal sealed class FactoryRoutes(IConfiguration configuration)
         app.MapDelete("/source", (SourcedCache<Guid, string> cache) => cache.ForgetAllAsync().AsTask());
     }
 
-    private async Task<string> MakeAsync(Guid key)
+    public async Task<string> MakeAsync(Guid key)
     {
         _begun[key] = true;
         await (_holds.TryGetValue(key, out var hold) ? hold.Task : Task.CompletedTask);

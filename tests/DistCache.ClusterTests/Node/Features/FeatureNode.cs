@@ -3,7 +3,6 @@ using System.Text;
 using Medallion.Threading;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 
 namespace DistCache.ClusterTests;
 
@@ -19,7 +18,7 @@ internal static class FeatureNode
 
     private static readonly TimeSpan WaitTimeout = TimeSpan.FromSeconds(30);
 
-    public static IHost Build(string[] configuration)
+    public static WebApplication Build(string[] configuration)
     {
         var builder = VisitorNode.CreateBuilder(configuration);
         CoordinationCommands.AddTo(builder);
