@@ -74,6 +74,16 @@ internal sealed class ComparedField
             value is ValueType && value.GetType() == Field.FieldType && value.Equals(RuntimeHelpers.GetUninitializedObject(Field.FieldType))
         );
 
+    /// <summary>Whether the field only keeps a result that the object can compute again.</summary>
+    public bool IsMemoized()
+    {
+        var type = Field.DeclaringType!;
+        MethodBase[] methods = [.. type.GetMethods(Members.Declared | BindingFlags.Static), .. type.GetConstructors(Members.Declared)];
+        var writers = Array.FindAll(methods, method => MethodCode.Fills(method, Field));
+        return writers.Length > 0
+            && Array.TrueForAll(writers, writer => writer is MethodInfo { IsStatic: false } method && MethodCode.Memoizes(method, Field));
+    }
+
     public bool IsNamed(string name) => _names.Contains(name);
 
     public bool IsAmong(IReadOnlySet<string> names) => names.Count > 0 && _names.Any(names.Contains);
@@ -106,15 +116,6 @@ internal sealed class ComparedField
                 is JsonIgnoreCondition.Always
                     or JsonIgnoreCondition.WhenWriting
                     or JsonIgnoreCondition.WhenReading;
-    }
-
-    private bool IsMemoized()
-    {
-        var type = Field.DeclaringType!;
-        MethodBase[] methods = [.. type.GetMethods(Members.Declared | BindingFlags.Static), .. type.GetConstructors(Members.Declared)];
-        var writers = Array.FindAll(methods, method => MethodCode.Fills(method, Field));
-        return writers.Length > 0
-            && Array.TrueForAll(writers, writer => writer is MethodInfo { IsStatic: false } method && MethodCode.Memoizes(method, Field));
     }
 
     private static bool IsEvent(FieldInfo field) => field.DeclaringType!.GetEvent(field.Name, Members.Declared) is not null;

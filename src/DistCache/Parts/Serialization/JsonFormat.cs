@@ -17,6 +17,9 @@ internal sealed class JsonFormat
     /// <summary>The options for reading, with the entity contract; null if reflection is off.</summary>
     private readonly JsonSerializerOptions? _forEntities;
 
+    /// <summary>The options for the last attempt to read, in which a setter that throws runs again.</summary>
+    private readonly JsonSerializerOptions? _forLastAttempt;
+
     /// <param name="own">The application's options, which stay unchanged; null for the default options.</param>
     /// <exception cref="InvalidOperationException">Reflection is off, and the options have no metadata.</exception>
     [UnconditionalSuppressMessage(
@@ -32,9 +35,8 @@ internal sealed class JsonFormat
         if (JsonSerializer.IsReflectionEnabledByDefault)
         {
             _plain.TypeInfoResolver ??= new DefaultJsonTypeInfoResolver();
-            var resolver = _plain.TypeInfoResolver.WithAddedModifier(new EntityContract(_plain).Extend);
-            _forEntities = new JsonSerializerOptions(_plain) { TypeInfoResolver = resolver };
-            _forEntities.MakeReadOnly();
+            _forEntities = With(new EntityContract(_plain, defersFailures: false).Extend);
+            _forLastAttempt = With(new EntityContract(_plain, defersFailures: true).Extend);
         }
         else if (_plain.TypeInfoResolver is null)
         {
@@ -47,9 +49,16 @@ internal sealed class JsonFormat
         _plain.MakeReadOnly();
     }
 
-    public IHybridCacheSerializer<T> CreateSerializer<T>() => new Serializer<T>(_plain, _forEntities ?? _plain);
+    public IHybridCacheSerializer<T> CreateSerializer<T>() => new Serializer<T>(_plain, _forEntities ?? _plain, _forLastAttempt);
 
-    private sealed class Serializer<T>(JsonSerializerOptions writing, JsonSerializerOptions reading)
+    private JsonSerializerOptions With(Action<JsonTypeInfo> contract)
+    {
+        var options = new JsonSerializerOptions(_plain) { TypeInfoResolver = _plain.TypeInfoResolver!.WithAddedModifier(contract) };
+        options.MakeReadOnly();
+        return options;
+    }
+
+    private sealed class Serializer<T>(JsonSerializerOptions writing, JsonSerializerOptions reading, JsonSerializerOptions? lastAttempt)
         : IHybridCacheSerializer<T>,
             IShapedSerializer
     {
@@ -62,15 +71,15 @@ internal sealed class JsonFormat
         [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "The same.")]
         public T Deserialize(ReadOnlySequence<byte> source)
         {
-            var waiting = GuardedMember.WaitingCount;
+            var waiting = UnfinishedObjects.WaitingCount;
             try
             {
                 return Read(source, reading);
             }
-            catch (Exception) when (reading != writing)
+            catch (Exception) when (lastAttempt is not null)
             {
                 // The contract runs code that plain System.Text.Json never runs, such as a private setter that validates.
-                if (TryReadPlain(source, out var value))
+                if (TryReadPlain(source, out var value) || TryRead(source, lastAttempt, out value))
                 {
                     return value;
                 }
@@ -79,7 +88,7 @@ internal sealed class JsonFormat
             }
             finally
             {
-                GuardedMember.KeepWaiting(waiting);
+                UnfinishedObjects.KeepWaiting(waiting);
             }
         }
 
@@ -93,6 +102,20 @@ internal sealed class JsonFormat
         {
             var reader = new Utf8JsonReader(source, new JsonReaderOptions { MaxDepth = options.MaxDepth });
             return JsonSerializer.Deserialize(ref reader, (JsonTypeInfo<T>)options.GetTypeInfo(typeof(T)))!;
+        }
+
+        private static bool TryRead(ReadOnlySequence<byte> source, JsonSerializerOptions options, [MaybeNullWhen(false)] out T value)
+        {
+            try
+            {
+                value = Read(source, options);
+                return true;
+            }
+            catch (Exception)
+            {
+                value = default;
+                return false;
+            }
         }
 
         /// <summary>Reads without the contract. False unless the object serializes to the same JSON, so that nothing was skipped.</summary>

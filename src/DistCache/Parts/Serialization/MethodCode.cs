@@ -10,6 +10,9 @@ namespace DistCache.Serialization;
 [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "Only the code that the trimmer has kept can run.")]
 internal static class MethodCode
 {
+    /// <summary>The most methods that are followed from one getter. Generic methods can call ever new instantiations.</summary>
+    private const int MostMethods = 100;
+
     private static readonly Dictionary<short, OpCode> Codes = typeof(OpCodes)
         .GetFields()
         .Select(static field => (OpCode)field.GetValue(null)!)
@@ -31,7 +34,7 @@ internal static class MethodCode
         var store = code.FindLastIndex(one => one.Code == OpCodes.Stfld && one.Uses(field));
         var test = store < 1 ? -1 : code.FindLastIndex(store - 1, one => one.Uses(field));
         var between = test < 0 ? [] : code[test..store];
-        var arguments = between.FindAll(static one => one.Code.Name!.StartsWith("ldarg", StringComparison.Ordinal));
+        var arguments = between.FindAll(static one => one.LoadsArgument);
 
         // The first "this" is the target of the store.
         return method.ReturnType != typeof(void)
@@ -54,6 +57,52 @@ internal static class MethodCode
                 && pair.First.Code != OpCodes.Ldc_I4_0
             );
     }
+
+    /// <summary>Whether a method certainly reads nothing but objects that it is given: no clock, no culture and no static variable.</summary>
+    public static bool IsSelfContained(MethodBase method) => IsSelfContained(method, []);
+
+    /// <summary>Whether a read-only field has the same value in every object, because only a constant initializer sets it.</summary>
+    [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "A constructor that the trimmer has removed never runs.")]
+    public static bool IsConstant(FieldInfo field) =>
+        field.IsInitOnly
+        && RuntimeFeature.IsDynamicCodeSupported
+        && (field.FieldType.IsValueType || field.FieldType == typeof(string))
+        && Array.TrueForAll(field.DeclaringType!.GetConstructors(Members.Declared), constructor =>
+        {
+            // Initializers run before the call of the base constructor.
+            var code = Read(constructor);
+            var store = code.FindLastIndex(one => one.Uses(field) && one.Code != OpCodes.Ldfld);
+            var start = store < 1 ? 0 : code.FindLastIndex(store - 1, static one => one.Code == OpCodes.Stfld) + 1;
+            return store < code.FindIndex(static one => one.Code == OpCodes.Call && one.Member is ConstructorInfo)
+                && code[start..Math.Max(store, 0)]
+                    .TrueForAll(static one => (!one.LoadsArgument || one.Code == OpCodes.Ldarg_0) && IsSelfContained(one, []));
+        });
+
+    private static bool IsSelfContained(MethodBase method, HashSet<MethodBase> seen) =>
+        method.DeclaringType is { } type && Members.IsOfFramework(type) ? IsCalculation(method, type)
+        : !seen.Add(method) ? true
+        : seen.Count < MostMethods && Read(method) is [_, ..] code && code.TrueForAll(one => IsSelfContained(one, seen));
+
+    private static bool IsSelfContained(Instruction instruction, HashSet<MethodBase> seen) =>
+        instruction.Member switch
+        {
+            // The compiler keeps lambdas in static fields.
+            FieldInfo field => !field.IsStatic || field.IsInitOnly || field.Name.StartsWith('<') && !Members.IsAutomatic(field),
+            MethodBase method => IsSelfContained(method, seen),
+            _ => true,
+        };
+
+    /// <summary>Whether a method of .NET is known to depend only on its arguments.</summary>
+    private static bool IsCalculation(MethodBase method, Type type) =>
+        method.IsConstructor
+        || method.Name.StartsWith("op_", StringComparison.Ordinal)
+        || (
+            method.Name is not ("ToString" or "Format" or "ToUpper" or "ToLower")
+            && (
+                type.Name is "Nullable`1" or nameof(String) or nameof(Math) or nameof(TimeSpan) or nameof(Enumerable)
+                || type.Namespace!.StartsWith("System.Collections", StringComparison.Ordinal)
+            )
+        );
 
     /// <summary>Decodes a method as ECMA-335, partition III, describes.</summary>
     private static List<Instruction> Read(MethodBase? method)
@@ -91,6 +140,8 @@ internal static class MethodCode
                     Method.DeclaringType!.GenericTypeArguments,
                     Method.IsGenericMethod ? Method.GetGenericArguments() : null
                 );
+
+        public bool LoadsArgument => Code.Name!.StartsWith("ldarg", StringComparison.Ordinal);
 
         public bool Uses(FieldInfo field) => Code.OperandType == OperandType.InlineField && Member!.HasSameMetadataDefinitionAs(field);
     }

@@ -102,7 +102,7 @@ internal sealed class DefaultValues(JsonSerializerOptions writing, JsonSerialize
     }
 
     [UnconditionalSuppressMessage("Trimming", "IL2072", Justification = "A boxed value of the type exists, and no constructor runs.")]
-    private static bool IsZero([NotNullWhen(false)] object? value) =>
+    public static bool IsZero([NotNullWhen(false)] object? value) =>
         value is null || (value is ValueType && value.Equals(RuntimeHelpers.GetUninitializedObject(value.GetType())));
 
     /// <summary><see cref="JsonPropertyInfo.IsGetNullable"/> is also true in code without nullable annotations.</summary>
