@@ -3,6 +3,8 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using DistCache.Serialization;
+using Microsoft.FSharp.Collections;
+using Microsoft.FSharp.Core;
 
 namespace DistCache.Tests.Serialization;
 
@@ -51,8 +53,29 @@ internal sealed class TypeShapeTests
     [TestCase(typeof(Before.Payment), """{"$type":"card","Number":""}""", ShapeFit.Same)]
     [TestCase(typeof(After.Payment), """{"$type":"card","Number":""}""", ShapeFit.Other)]
     [TestCase(typeof(Before.Payment), """{"$type":"cash"}""", ShapeFit.Other)]
+    [TestCase(typeof(FSharpOption<Before.Line>), """{"Id":1,"Count":1}""", ShapeFit.Same)]
+    [TestCase(typeof(FSharpOption<After.Line>), """{"Id":1,"Count":1}""", ShapeFit.Other)]
+    [TestCase(typeof(FSharpOption<After.Line>), "{}", ShapeFit.Other)]
+    [TestCase(typeof(Parcel<FSharpValueOption<Before.Line>>), """{"Value":{"Id":1,"Count":1}}""", ShapeFit.Same)]
+    [TestCase(typeof(Parcel<FSharpValueOption<After.Line>>), """{"Value":{"Id":1,"Count":1}}""", ShapeFit.Other)]
+    [TestCase(typeof(FSharpOption<FSharpList<Before.Line>>), """[{"Id":1,"Count":1}]""", ShapeFit.Same)]
+    [TestCase(typeof(FSharpOption<FSharpList<After.Line>>), """[{"Id":1,"Count":1}]""", ShapeFit.Other)]
+    [TestCase(typeof(FSharpOption<FSharpMap<string, After.Line>>), """{"a":{"Id":1,"Count":1}}""", ShapeFit.Other)]
     public void Value_WithoutAStamp_IsJudgedByItsMembers(Type type, string json, ShapeFit fit) =>
         Assert.That(ShapeOf(type).Judge(StampedJson.Read(Encoding.UTF8.GetBytes(json))), Is.EqualTo(fit));
+
+    [TestCase(typeof(FSharpOption<Before.Line>), 14214508001116661841)]
+    [TestCase(typeof(FSharpValueOption<After.Line>), 14214508001116661841)]
+    [TestCase(typeof(FSharpList<FSharpOption<Before.Line>>), 4645133635652195181UL)]
+    public void Hash_WithAnFSharpOption_IsWhatStoredValuesHave(Type type, ulong hash) => Assert.That(ShapeOf(type).Hash, Is.EqualTo(hash));
+
+    [Test]
+    public void PendingValue_OfAnotherShape_KeepsTheRecordInAnFSharpOption()
+    {
+        var value = new StampedJson("""{"Value":{"Id":1,"Count":2}}"""u8.ToArray(), Hash: 1, Rest: default);
+        var conversion = ShapeConversion.Run(value, ShapeOf(typeof(Parcel<FSharpOption<Before.Line>>)), row: default, isRowWhole: true);
+        Assert.That(conversion.Json.ToArray(), Is.EqualTo(value.Json.ToArray()));
+    }
 
     [Test]
     public void Value_WithoutAStampAndAMemberThatMayBeOmitted_IsUncertain()

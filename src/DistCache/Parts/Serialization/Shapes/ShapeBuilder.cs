@@ -17,19 +17,22 @@ namespace DistCache.Serialization;
 internal sealed class ShapeBuilder
 {
     private readonly JsonSerializerOptions _options;
+    private readonly bool _entersOptions;
     private readonly Dictionary<Type, (int Number, ValueShape Shape)> _seen = [];
     private readonly StringBuilder _description = new();
     private bool _hasObjects;
     private bool _hasEnums;
     private bool _isAmbiguous;
+    private bool _hasOptions;
 
-    private ShapeBuilder(JsonSerializerOptions options) => _options = options;
+    private ShapeBuilder(JsonSerializerOptions options, bool entersOptions) => (_options, _entersOptions) = (options, entersOptions);
 
     /// <summary>Null for a type that contains neither objects nor enums, and for a type that the options cannot serialize.</summary>
     public static TypeShape? Build(Type type, JsonSerializerOptions options, JsonSerializerOptions? reading = null)
     {
-        var builder = new ShapeBuilder(options);
-        var root = builder.Add(Nullable.GetUnderlyingType(type) ?? type);
+        type = Nullable.GetUnderlyingType(type) ?? type;
+        var builder = new ShapeBuilder(options, entersOptions: false);
+        var root = builder.Add(type);
         var hash = BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(Encoding.UTF8.GetBytes(builder._description.ToString())));
         return builder._hasObjects || builder._isAmbiguous
             ? new TypeShape(
@@ -40,6 +43,9 @@ internal sealed class ShapeBuilder
                 builder._hasEnums,
                 new(options, reading ?? options)
             )
+            {
+                UnstampedRoot = builder._hasOptions ? new ShapeBuilder(options, entersOptions: true).Add(type) : root,
+            }
             : null;
     }
 
@@ -74,6 +80,25 @@ internal sealed class ShapeBuilder
             return AddLeaf(type, converter ?? info?.Converter);
         }
 
+        if (!Members.IsOfFSharp(type) || type.Name is not ("FSharpOption`1" or "FSharpValueOption`1"))
+        {
+            return AddComposite(info);
+        }
+
+        if (_entersOptions)
+        {
+            return Add(type.GenericTypeArguments[0]);
+        }
+
+        // The metadata of an F# option do not match its JSON, which is that of its content. Stored hashes include these metadata.
+        _hasOptions = true;
+        AddComposite(info);
+        return new ValueShape();
+    }
+
+    private ValueShape AddComposite(JsonTypeInfo info)
+    {
+        var type = info.Type;
         if (_seen.TryGetValue(type, out var seen))
         {
             _description.Append('#').Append(seen.Number);

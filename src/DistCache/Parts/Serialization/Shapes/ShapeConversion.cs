@@ -46,7 +46,12 @@ internal sealed class ShapeConversion
         using var pending = shape.Parse(value.Json);
         using var stored = row.IsEmpty ? null : shape.Parse(row);
         var conversion = new ShapeConversion(output, value.Hash == 0 ? null : ValueNotes.Read(value.Rest));
-        conversion.Write(pending.RootElement, isRowWhole ? stored?.RootElement ?? default(JsonElement) : null, shape.Root, path: "");
+        conversion.Write(
+            pending.RootElement,
+            isRowWhole ? stored?.RootElement ?? default(JsonElement) : null,
+            shape.RootOf(value),
+            path: ""
+        );
         output.Flush();
         conversion.Json = bytes.WrittenMemory;
         if (conversion is { Surplus: { } surplus, _lacking: { } lacking })

@@ -30,6 +30,12 @@ internal enum ShapeFit
 /// <param name="Defaults">Knows the initial values of the members.</param>
 internal sealed record TypeShape(ValueShape Root, ulong Hash, bool IsAmbiguous, int MaxDepth, bool HasEnums, DefaultValues Defaults)
 {
+    /// <summary>
+    /// The shape for values without a stamp. Unlike <see cref="Root"/>, it includes the contents of F# options, for which stored values
+    /// have neither marks nor notes.
+    /// </summary>
+    public required ValueShape UnstampedRoot { get; init; }
+
     public static TypeShape? Of(object serializer) => (serializer as IShapedSerializer)?.Shape;
 
     /// <summary>
@@ -44,7 +50,7 @@ internal sealed record TypeShape(ValueShape Root, ulong Hash, bool IsAmbiguous, 
         }
 
         using var document = TryParse(value.Json);
-        return document is null ? ShapeFit.Same : new ShapeDifference(document.RootElement, Root).Fit;
+        return document is null ? ShapeFit.Same : new ShapeDifference(document.RootElement, UnstampedRoot).Fit;
     }
 
     /// <summary>
@@ -59,7 +65,7 @@ internal sealed record TypeShape(ValueShape Root, ulong Hash, bool IsAmbiguous, 
             return false;
         }
 
-        var difference = new ShapeDifference(document.RootElement, Root);
+        var difference = new ShapeDifference(document.RootElement, RootOf(value));
         return difference.Missing.All(one =>
             one.Key.IsComputed || (!difference.HasSurplus && Defaults.IsOptional(one.Key.Property, one.Value.Json, one.Value.Type))
         );
@@ -70,10 +76,12 @@ internal sealed record TypeShape(ValueShape Root, ulong Hash, bool IsAmbiguous, 
     {
         using var document = TryParse(value.Json);
         return document is not null
-            && new ShapeDifference(document.RootElement, Root) is { HasSurplus: false, Fit: not ShapeFit.Other }
+            && new ShapeDifference(document.RootElement, RootOf(value)) is { HasSurplus: false, Fit: not ShapeFit.Other }
             && !EnumMarks.HasConvertedNumber(document.RootElement, Root)
             && ValueNotes.Read(value.Rest).ToHashSet().SetEquals(ValueNotes.Read(ValueNotes.Write(value.Json, this)));
     }
+
+    public ValueShape RootOf(in StampedJson value) => value.Hash == 0 ? UnstampedRoot : Root;
 
     /// <summary>Appends the <see cref="EnumMarks"/> and the stamp to the JSON that the writer ends with.</summary>
     public void Stamp(ReadOnlyMemory<byte> json, IBufferWriter<byte> writer)
