@@ -9,7 +9,7 @@ internal sealed class SampleTests
     [TestCase("AtomicOperations.cs", "guides/atomic-operations.md", 4)]
     [TestCase("Locks.cs", "guides/locks.md", 2, 2)]
     [TestCase("DatabaseSample.cs", "guides/database.md", 6)]
-    [TestCase("SerializationSample.cs", "guides/serialization.md", 1)]
+    [TestCase("SerializationSample.cs", "guides/serialization.md", 5)]
     public void Samples_OnThePage_AreThoseThatCompile(string file, string page, int count, int snippets = 0)
     {
         var code = LinesOf(File.ReadAllText(Path.Combine(Repository.Root, "tests", "DistCache.Tests", "Samples", file)));
