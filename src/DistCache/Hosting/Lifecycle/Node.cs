@@ -95,6 +95,7 @@ internal sealed class Node : IPeerHandler
             Disk = _folderPattern is null ? null : disk ?? new FolderDisk(() => _folder ?? _folderPattern, Logger),
             TierDisk = _tierFolder is null ? null : new TierFolder(() => _tierFolder),
             Application = settings.Application,
+            LostLocks = ExitHook.LostLocks,
         };
         Engine = new CacheEngine(Options, seams);
         _releases = new ReleaseGate(Engine.Membership, Engine.Context.Routing, Engine.Context.PeerClient);
@@ -159,7 +160,7 @@ internal sealed class Node : IPeerHandler
     /// <summary>The node must be started and stopped, because it has a port or a directory that only one node can use.</summary>
     public bool HasStart { get; }
 
-    public bool HasOtherServers => !Engine.Context.Routing.Current.OtherServers.IsEmpty;
+    public bool NeedsExitHook => Engine.Seams.EntriesOutliveProcess || Options.Cluster.IsJob;
 
     /// <inheritdoc cref="PeerTransport.CountDataChannels"/>
     public (int Lean, int Libraries) CountDataChannels() => _transport.CountDataChannels();
@@ -267,13 +268,24 @@ internal sealed class Node : IPeerHandler
         await _transport.DisposeAsync().ConfigureAwait(false);
     }
 
+    public NodeExit CreateExit(Func<TimeSpan, CancellationToken, Task> leave, Func<TimeSpan> readShutdownTimeout) =>
+        new(this, Engine.Context, Engine.Lifecycle, Engine.Restart, leave, readShutdownTimeout);
+
     /// <summary>Finishes a drain that the host may have begun, and calls <see cref="EngineLifecycle.PrepareExitAsync"/>.</summary>
-    public async Task PrepareExitAsync(TimeSpan drainLimit, TimeSpan limit)
+    public async Task PrepareExitAsync(TimeSpan drainLimit, TimeSpan limit, CancellationToken cancellationToken)
     {
-        await FinishDrainAsync(drainLimit, CancellationToken.None).ConfigureAwait(false);
+        await FinishDrainAsync(drainLimit, cancellationToken).ConfigureAwait(false);
         using var turn = _stops.Join();
         await turn.Reached.ConfigureAwait(false);
-        await Engine.Lifecycle.PrepareExitAsync(limit).ConfigureAwait(false);
+        await Engine.Lifecycle.PrepareExitAsync(limit, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Closes the persistence directory at an exit, or waits for the stop that is closing it.</summary>
+    public async Task CloseFilesAsync()
+    {
+        using var turn = _stops.Join();
+        await turn.Reached.ConfigureAwait(false);
+        await Engine.Restart.StopAsync(mayDeleteFiles: false).ConfigureAwait(false);
     }
 
     /// <summary>Empties a stopped node that another node replaces. That node needs the disk tier's directory.</summary>

@@ -31,7 +31,7 @@ internal sealed class NodeLife
     private readonly Node _node;
     private readonly NodePlace _place;
     private readonly IEnumerable<ConfiguredSection> _sections;
-    private readonly ExitHook _exitHook;
+    private readonly NodeExit _exit;
     private volatile NodePhase _phase;
     private volatile bool _isCacheMade;
     private volatile Task _step = Task.CompletedTask;
@@ -45,7 +45,7 @@ internal sealed class NodeLife
 
     public NodeLife(Node node, NodePlace place, IEnumerable<ConfiguredSection> sections, Func<TimeSpan> readShutdownTimeout)
     {
-        _exitHook = new ExitHook(LeaveAtExitAsync, readShutdownTimeout);
+        _exit = node.CreateExit(LeaveAsync, readShutdownTimeout);
         (_node, _place, _sections) = (node, place, sections);
         _phase = node.HasStart ? NodePhase.Starting : NodePhase.Joined;
         CloseGate();
@@ -165,7 +165,7 @@ internal sealed class NodeLife
         }
         finally
         {
-            _exitHook.Remove();
+            ExitHook.Remove(_exit);
             _place.Leave(this);
             _hasEnded.TrySetResult();
         }
@@ -277,6 +277,9 @@ internal sealed class NodeLife
         try
         {
             await (replaced?.GiveUpAsync() ?? Task.CompletedTask).ConfigureAwait(false);
+
+            // A starting node stores the writes of other nodes already.
+            AddExitHook();
             await _node.StartAsync(_ending.Token).ConfigureAwait(false);
             _place.RunStartActions(this);
         }
@@ -307,19 +310,6 @@ internal sealed class NodeLife
                 OpenGate();
             }
         }
-    }
-
-    /// <summary>Returns whether the node may just have logged its result.</summary>
-    private async Task<bool> LeaveAtExitAsync(TimeSpan timeout)
-    {
-        if (!_node.HasOtherServers)
-        {
-            return _node.Options.Cluster.IsJob;
-        }
-
-        await LeaveAsync(timeout * 0.8, CancellationToken.None).ConfigureAwait(false);
-        await _node.PrepareExitAsync(timeout * 0.8, timeout / 10).ConfigureAwait(false);
-        return true;
     }
 
     /// <summary>Lets the application run without the node, and retries until a port is free.</summary>
@@ -380,7 +370,7 @@ internal sealed class NodeLife
                 await EndOf(step).ConfigureAwait(false);
                 await _node.LeaveAsync(TimeSpan.MaxValue, CancellationToken.None).ConfigureAwait(false);
                 await _node.StopAsync(TimeSpan.MaxValue).ConfigureAwait(false);
-                _exitHook.Remove();
+                ExitHook.Remove(_exit);
                 _node.FreeCapacity();
                 _phase = NodePhase.Replaced;
                 Log.ProvidersDiffer(_node.Logger);
@@ -444,15 +434,20 @@ internal sealed class NodeLife
                 )
         );
 
+    private void AddExitHook()
+    {
+        if (_node.NeedsExitHook)
+        {
+            ExitHook.Add(_exit);
+        }
+    }
+
     private void CloseGate() => _node.Gate.Close(WaitForCacheAsync);
 
     private void OpenGate()
     {
-        if (_node.HasPort || _node.Options.Cluster.IsJob)
-        {
-            _exitHook.Add();
-        }
-
+        AddExitHook();
+        _exit.NoteJoined();
         _phase = NodePhase.Joined;
         _node.Gate.Open();
     }

@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Locks;
 using DistCache.Membership;
 using DistCache.Persistence;
 using DistCache.Protocol;
@@ -62,6 +63,9 @@ internal sealed record EngineSeams(
 
     /// <summary>The application's name, for the persistence files and the readiness wait.</summary>
     public string Application { get; init; } = "";
+
+    /// <summary>Where the node notes the locks that its application has lost.</summary>
+    public LostLocks LostLocks { get; init; } = new();
 
     /// <summary>Fixes the shards and the hash seed of the stores, so that a simulation is reproducible.</summary>
     public StoreTestOptions StoreLayout { get; init; }

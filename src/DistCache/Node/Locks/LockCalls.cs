@@ -13,13 +13,15 @@ namespace DistCache.Locks;
 /// <param name="LateRelease">Releases a lock after the node has stopped.</param>
 /// <param name="Atomic">Knows why a request was rejected.</param>
 /// <param name="OutliveProcess">Locks can outlive this process, on other nodes or in files.</param>
+/// <param name="Lost">The locks that the application has lost.</param>
 internal sealed record NodeLocks(
     LockWaiters Waiters,
     LockCoordinator Coordinator,
     LockQuorum Quorum,
     LateRelease LateRelease,
     AtomicCoordinator Atomic,
-    bool OutliveProcess
+    bool OutliveProcess,
+    LostLocks Lost
 );
 
 /// <summary>The arguments of one call for a lock, with the timestamp at which the call began.</summary>
@@ -74,6 +76,9 @@ internal sealed class LockCalls(
     private static readonly TimeSpan StartRetry = TimeSpan.FromMilliseconds(100);
 
     private readonly TimeProvider _time = context.Time;
+
+    /// <summary>Where lost locks are noted; null for internal locks, under which the application does no work of its own.</summary>
+    public LostLocks? LostLocks => observer.Use == CacheUse.Internal ? null : locks.Lost;
 
     /// <summary>See <see cref="IDistCache.TryLockAsync"/>. The arguments are checked.</summary>
     public async ValueTask<CacheLock?> TryLockAsync(byte[] key, TimeSpan lease, TimeSpan waitAtMost, CancellationToken cancellationToken)

@@ -76,7 +76,7 @@ internal sealed class LockLease : ILockLease
         _needsQuorum = _quorum.IsNeeded;
         _entry = new HeldEntry(acquire, version);
         _lease = call.FirstLease;
-        _tenure = new LockTenure(context, calls, token: (long)version.Clock, start, call.FirstLease, locks.OutliveProcess);
+        _tenure = new LockTenure(context, calls, token: (long)version.Clock, start, call.FirstLease, locks.OutliveProcess, DescribeLoss);
     }
 
     public long Token => _tenure.Token;
@@ -113,6 +113,7 @@ internal sealed class LockLease : ILockLease
     {
         LockLimits.CheckLease(lease);
         cancellationToken.ThrowIfCancellationRequested();
+        _tenure.NoteWatched();
         var step = _steps.RunAsync(() => ExtendInTurnAsync(lease));
         var failure = await _time.Rejoin(step.WaitAsync(cancellationToken)).ConfigureAwait(false);
         var isHeld = _tenure.IsHeld();
@@ -177,6 +178,9 @@ internal sealed class LockLease : ILockLease
             _coordinator.CountAbandoned(-1);
         }
     }
+
+    private LostLock DescribeLoss(Moment start, bool isRenewing) =>
+        new(_time, start, Moment.Now(_time), isRenewing ? Period : _lease, _lease);
 
     /// <summary>
     /// Asks the members to confirm this holder, until they do or the caller's wait ends. The entry stays locked meanwhile, so the caller

@@ -37,20 +37,32 @@ internal sealed class LockTenure
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly bool _outlivesProcess;
+    private readonly Func<Moment, bool, LostLock> _describeLoss;
     private readonly ITimer _end;
     private ITimer? _renewal;
     private State _state = State.Held;
+    private LostLock? _loss;
+    private volatile bool _isWatched;
 
     // The holder relies on the lock for _duration from _start.
     private Moment _start;
     private TimeSpan _duration;
 
-    public LockTenure(NodeContext context, LockCalls calls, long token, Moment start, TimeSpan duration, bool outlivesProcess)
+    public LockTenure(
+        NodeContext context,
+        LockCalls calls,
+        long token,
+        Moment start,
+        TimeSpan duration,
+        bool outlivesProcess,
+        Func<Moment, bool, LostLock> describeLoss
+    )
     {
         _calls = calls;
         _time = context.Time;
         _logger = context.Logger;
         _outlivesProcess = outlivesProcess;
+        _describeLoss = describeLoss;
         _start = start;
         _duration = duration;
         Token = token;
@@ -100,6 +112,7 @@ internal sealed class LockTenure
     {
         get
         {
+            NoteWatched();
             _ = IsHeld();
             return _lost.Token;
         }
@@ -118,6 +131,16 @@ internal sealed class LockTenure
 
         Lose("it could not be renewed in time");
         return false;
+    }
+
+    /// <summary>
+    /// The holder has asked whether it has the lock. Otherwise the end of a fixed lease is no loss: applications let such a lock expire to
+    /// run something once in a period.
+    /// </summary>
+    public void NoteWatched()
+    {
+        _isWatched = true;
+        ReportLoss();
     }
 
     /// <summary>Whether at least this much of the lease is left by the monotonic clock.</summary>
@@ -192,7 +215,9 @@ internal sealed class LockTenure
             _calls.CountEnd();
         }
 
+        // The token comes first, because the report allocates, and the heap may be full.
         CancelLostAsync().Forget();
+        ReportLoss();
         if (wasHeld && IsRenewing && reason is not null)
         {
             Log.LockLost(_logger, Token, reason);
@@ -212,6 +237,10 @@ internal sealed class LockTenure
 
             _state = wasHeld ? State.Released : State.LostAndReleased;
             StopTimersLocked();
+            if (_loss is not null)
+            {
+                _calls.LostLocks?.Remove(_loss);
+            }
         }
 
         if (wasHeld)
@@ -220,6 +249,23 @@ internal sealed class LockTenure
         }
 
         return true;
+    }
+
+    private void ReportLoss()
+    {
+        lock (_lock)
+        {
+            if (_state != State.Lost)
+            {
+                return;
+            }
+
+            _loss ??= _describeLoss(_start, IsRenewing);
+            if (IsRenewing || _isWatched)
+            {
+                _calls.LostLocks?.Add(_loss);
+            }
+        }
     }
 
     private void ScheduleRenewalLocked(TimeSpan delay)

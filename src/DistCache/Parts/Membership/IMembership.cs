@@ -50,6 +50,9 @@ internal interface IMembership : IPeerHandler, IAsyncDisposable
     /// <summary>Tells every member that this node has left.</summary>
     Task LeftAsync(CancellationToken cancellationToken);
 
+    /// <summary>Tells every member that this node has left, while the node itself keeps working until its process ends.</summary>
+    Task AnnounceExitAsync() => Task.CompletedTask;
+
     /// <summary>Reads and dials the seeds in the background, unless an attempt has begun within the last seconds.</summary>
     void ReadSeedsSoon() { }
 

@@ -366,6 +366,17 @@ internal sealed class Swim
         return TellAll(now);
     }
 
+    /// <summary>
+    /// Announces to every member that this node has left, but keeps its own record. So this node goes on following the members, and its
+    /// slot map stays valid for the last calls of its process.
+    /// </summary>
+    public IReadOnlyList<SwimRequest> TellExit(SwimTime now)
+    {
+        var left = new GossipRequest([_memberTable.Tell(_memberTable.Self, now.Elapsed) with { State = MemberState.Left }]);
+        var receivers = IsTakingPart ? _memberTable.LiveOthers : [];
+        return [.. receivers.Select(entry => new SwimRequest(SendKind.Gossip, entry.Record.Address, left, _timing.ProbeInterval))];
+    }
+
     /// <summary>Sends this node's record to every member directly.</summary>
     public IReadOnlyList<SwimRequest> TellAll(SwimTime now) =>
         [.. _memberTable.LiveOthers.Select(entry => _messageBuilder.GossipTo(entry, now.Elapsed))];

@@ -79,6 +79,12 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     /// <summary>A message while the disk hangs; otherwise null.</summary>
     public string? Stall => folder.Disk.Stall;
 
+    /// <summary>Rises while a closing log writes its last snapshot.</summary>
+    public long CloseProgress => _isClosed ? _writer.SnapshotProgress : 0;
+
+    /// <summary>The files have all records that the last round has taken.</summary>
+    private bool IsComplete => folder.Listing is not null && _logProblem is null && !_buffer.HasGap && !_needsSnapshot && !_isClosed;
+
     /// <summary>
     /// Runs one round, which writes and syncs the buffered records. Waits for the running round instead, if there is one.
     /// </summary>
@@ -115,7 +121,37 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
         // The first call may only wait for a round that has already taken its records.
         await WriteAsync().ConfigureAwait(false);
         await WriteAsync().ConfigureAwait(false);
-        return folder.Listing is not null && _logProblem is null && !_buffer.HasGap && !_needsSnapshot && !_isClosed;
+        return IsComplete;
+    }
+
+    /// <summary>
+    /// <see cref="SyncAsync"/> for an exit, whose thread may make the disk's calls itself. So this round runs outside the lock, and begins
+    /// no snapshot.
+    /// </summary>
+    public async Task<bool> FlushAsync()
+    {
+        var round = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Task earlier;
+        lock (_lock)
+        {
+            if (_isClosed || folder.Listing is null)
+            {
+                return false;
+            }
+
+            (earlier, _round) = (_round, round.Task);
+        }
+
+        try
+        {
+            await time.Rejoin(earlier).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await GuardAsync(CommitAsync).ConfigureAwait(false);
+            return IsComplete;
+        }
+        finally
+        {
+            round.SetResult();
+        }
     }
 
     /// <summary>
@@ -234,7 +270,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     private Task RunRoundAsync() =>
         GuardAsync(async () =>
         {
-            await FlushAsync().ConfigureAwait(false);
+            await CommitAsync().ConfigureAwait(false);
             if (_snapshot.IsCompleted && !_isClosed && IsSnapshotDue())
             {
                 await RotateAsync(ReadEntriesAsync(), isNeeded: false).ConfigureAwait(false);
@@ -263,7 +299,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
 
     private async Task WriteLastAsync(bool isDrained)
     {
-        await (_isGivenUp && _buffer.HasGap ? Task.CompletedTask : FlushAsync()).ConfigureAwait(false);
+        await (_isGivenUp && _buffer.HasGap ? Task.CompletedTask : CommitAsync()).ConfigureAwait(false);
         await time.Rejoin(_snapshot).ConfigureAwait(false);
         if (_isGivenUp)
         {
@@ -288,8 +324,8 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
         }
 
         // A reader cannot tell a damaged last block from a truncated one, and ignores it. So the last block has nothing that matters.
-        await FlushAsync().ConfigureAwait(false);
-        await FlushAsync().ConfigureAwait(false);
+        await CommitAsync().ConfigureAwait(false);
+        await CommitAsync().ConfigureAwait(false);
     }
 
     /// <summary>Runs work on the log. After a disk error the log is closed, and the next round begins another one.</summary>
@@ -311,7 +347,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
         }
     }
 
-    private async Task FlushAsync()
+    private async Task CommitAsync()
     {
         // Read the state before taking the records, so that the log has everything that happened up to the state's clock.
         var state = content.ReadState();

@@ -19,6 +19,11 @@ internal static class Program
             return FullHeapNode.Run(args[1..]);
         }
 
+        if (args is [TroubledProgram.Role, .. var troubled])
+        {
+            return TroubledProgram.Run(troubled);
+        }
+
         if (args is [ExitingProgram.Role, var ending, .. var settings])
         {
             return await ExitingProgram.RunAsync(ending, settings);

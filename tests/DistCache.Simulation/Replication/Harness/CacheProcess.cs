@@ -175,6 +175,15 @@ internal sealed class CacheProcess : IProcess
         await Engine.Lifecycle.StopAsync(DrainTimeout);
     }
 
+    /// <summary>What the exit hook does. The process runs on afterwards.</summary>
+    public async Task ExitAsync()
+    {
+        await Engine.Lifecycle.LeaveAsync(ShutdownTimeout, CancellationToken.None);
+        await Engine.Lifecycle.PrepareExitAsync(DrainTimeout, CancellationToken.None);
+        await (Log?.FlushAsync() ?? Task.CompletedTask);
+        await Engine.Lifecycle.AnnounceExitAsync();
+    }
+
     public async ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken)
     {
         var stamped = (StampedRequest)request;

@@ -49,6 +49,8 @@ internal sealed class DelayedMembership : IMembership
 
     public Task LeftAsync(CancellationToken cancellationToken) => _process.Loop.LeftAsync(cancellationToken);
 
+    public Task AnnounceExitAsync() => _process.Loop.AnnounceExitAsync();
+
     public void ResetAndRejoin() => _process.Loop.ResetAndRejoin();
 
     public void Heard(NodeName name) => _process.Loop.Heard(name);

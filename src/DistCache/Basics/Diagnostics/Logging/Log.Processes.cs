@@ -1,3 +1,4 @@
+using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Diagnostics;
@@ -24,4 +25,12 @@ internal static partial class Log
             + "If the application is running, check Cluster.Seeds and the secret, and run the job again."
     )]
     public static partial void JobLacksCluster(ILogger logger, string reason);
+
+    [LoggerMessage(
+        183,
+        LogLevel.Warning,
+        "The process exits before node {Node} could {Step}, because {Reason}. To give the node more time, stop the host before the "
+            + "process exits."
+    )]
+    public static partial void ExitGivesUp(ILogger logger, NodeName node, string step, string reason);
 }

@@ -10,7 +10,7 @@ namespace DistCache.Engine;
 /// <summary>
 /// Decides how long a leaving node waits for the new owners of its entries, and reports the entries that stay behind.
 /// <see cref="SlotHandoff"/> and <see cref="SlotRebalancer"/> move the entries. Two stops of one host may wait at once: they share
-/// only the time of the last progress, and write the same values.
+/// only the last progress and its time, and write the same values.
 /// </summary>
 internal sealed class Drain(NodeContext context, SlotHandoff handoff, TransferResponder transfers, ClusterOptions options)
 {
@@ -26,20 +26,28 @@ internal sealed class Drain(NodeContext context, SlotHandoff handoff, TransferRe
 
     private readonly long _startedAt = context.SystemTime.GetTimestamp();
     private readonly long _refusedBefore = handoff.Refused;
+    private readonly long _movedBefore = CountMoved(handoff, transfers);
 
     /// <summary>The members that were not leaving when the drain began.</summary>
     private HashSet<NodeIdentity> _staying = [];
     private bool _hasPeers;
+    private long _fetchingPolls;
     private long _progress;
     private long _progressAt = context.SystemTime.GetTimestamp();
     private TimeSpan? _doneAfter;
     private bool _hasDrained;
+    private volatile bool _hasReported;
 
     /// <summary>Other members have all entries of this node.</summary>
     public bool IsComplete => _hasPeers && handoff.IsDone;
 
     /// <summary>The drain has ended before its time was up.</summary>
     public bool HasEnded => _doneAfter is not null;
+
+    /// <summary>Rises while entries move, and while the new owners say that they are fetching them.</summary>
+    public long Progress => CountMoved(handoff, transfers) - _movedBefore + Volatile.Read(ref _fetchingPolls);
+
+    public bool HasReported => _hasReported;
 
     /// <summary>The entries that all their new owners have rejected. This node has dropped them, so they are lost.</summary>
     private long Refused => handoff.Refused - _refusedBefore;
@@ -82,6 +90,7 @@ internal sealed class Drain(NodeContext context, SlotHandoff handoff, TransferRe
             _hasPeers && routing.SelfIndex < 0
                 ? await handoff.SoleCopies.CountAsync(limit / 4 < MaximumCountTime ? limit / 4 : MaximumCountTime).ConfigureAwait(false)
                 : context.Store.Statistics.Entries;
+        _hasReported = true;
         LogStop(routing, diskLog, areAllElsewhere: entries == 0);
         entries += Refused;
         if (!_hasPeers || entries == 0)
@@ -103,21 +112,22 @@ internal sealed class Drain(NodeContext context, SlotHandoff handoff, TransferRe
     /// <summary>A LeaveTimeout that the application has set limits the whole drain. The default limits the time without progress.</summary>
     private bool HasTimeLeft()
     {
+        Interlocked.Add(ref _fetchingPolls, handoff.AreOwnersFetching ? 1 : 0);
         if (options.ExplicitLeaveTimeout is { } timeout)
         {
             return Elapsed < timeout;
         }
 
-        if (
-            handoff.Released + handoff.SoleCopies.Progress + transfers.Served is var progress
-            && (progress != _progress || handoff.AreOwnersFetching)
-        )
+        if (Progress is var progress && progress != _progress)
         {
             (_progress, _progressAt) = (progress, context.SystemTime.GetTimestamp());
         }
 
         return context.SystemTime.GetElapsedTime(_progressAt) < ClusterOptions.DefaultLeaveTimeout && Elapsed < MaximumDuration;
     }
+
+    private static long CountMoved(SlotHandoff handoff, TransferResponder transfers) =>
+        handoff.Released + handoff.SoleCopies.Progress + transfers.Served;
 
     /// <summary>
     /// If no member stays, the leaving nodes own all slots. They have nothing to hand off then, but they keep the entries.

@@ -36,6 +36,12 @@ internal sealed class EngineLifecycle(
 
     public EngineStateMachine State { get; } = new(seams.EntriesOutliveProcess ? EngineState.Starting : EngineState.Local);
 
+    /// <summary>Rises while the node hands off entries, or writes the snapshot with which it closes its files.</summary>
+    public long ExitProgress => (_drain?.Progress ?? 0) + (restart.DiskLog?.CloseProgress ?? 0);
+
+    /// <summary>The drain has logged its result, and has warned of the entries that stay behind.</summary>
+    public bool HasReportedDrain => _drain is { HasReported: true };
+
     /// <summary>Joins the cluster. Call it when the transport accepts requests.</summary>
     /// <param name="createMembership">Creates the membership, which may have to look up this node's address first.</param>
     /// <param name="cancellationToken">Ends the start.</param>
@@ -109,7 +115,7 @@ internal sealed class EngineLifecycle(
         {
             await WaitForReleasesAsync(limit < MaximumWaitForReleases ? limit : MaximumWaitForReleases).ConfigureAwait(false);
             RefuseCallers();
-            await Task.WhenAll(DrainAsync(limit), locks.Majority.LeaveAsync(limit)).ConfigureAwait(false);
+            await Task.WhenAll(DrainAsync(limit), locks.Majority.LeaveAsync(limit, CancellationToken.None)).ConfigureAwait(false);
             mayDeleteFiles = !_hasSaidGoodbye && await SayGoodbyeAsync(limit).ConfigureAwait(false);
             if (wasLeaving)
             {
@@ -125,17 +131,18 @@ internal sealed class EngineLifecycle(
 
     /// <summary>
     /// Takes the place of <see cref="StopAsync"/> when the process exits. The application's threads and exit handlers may still run, so
-    /// calls keep working and locks stay held. The members count a leaving node as having left once its port closes.
+    /// calls keep working and locks stay held. <see cref="AnnounceExitAsync"/> follows when the process is about to end.
     /// </summary>
     /// <param name="limit">The longest time for each step.</param>
-    public async Task PrepareExitAsync(TimeSpan limit)
+    /// <param name="cancellationToken">Ends the wait for a voter set without this node.</param>
+    public async Task PrepareExitAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
         if (State.IsStopping)
         {
             return;
         }
 
-        await locks.Majority.LeaveAsync(limit).ConfigureAwait(false);
+        await locks.Majority.LeaveAsync(limit, cancellationToken).ConfigureAwait(false);
         _hasSaidGoodbye = true;
         var mayDeleteFiles = await SayGoodbyeAsync(limit).ConfigureAwait(false);
 
@@ -145,6 +152,12 @@ internal sealed class EngineLifecycle(
             await restart.StopAsync(mayDeleteFiles).ConfigureAwait(false);
         }
     }
+
+    /// <summary>
+    /// Tells the members that this node has left. The node may still publish and write, so it tells no final numbers, and their subscribers
+    /// report a loss.
+    /// </summary>
+    public Task AnnounceExitAsync() => membershipLink.Current?.AnnounceExitAsync() ?? Task.CompletedTask;
 
     /// <summary>
     /// A step of the stop: callers get no more answers from other nodes, and their writes are rejected. Running operations continue.

@@ -26,7 +26,7 @@ internal sealed class LockPart
         );
         Witness = new LockWitness(context, Records);
         Quorum = new LockQuorum(context, Witness, Majority);
-        _locks = new NodeLocks(waiters, Coordinator, Quorum, lateRelease, data.Atomic, seams.EntriesOutliveProcess);
+        _locks = new NodeLocks(waiters, Coordinator, Quorum, lateRelease, data.Atomic, seams.EntriesOutliveProcess, seams.LostLocks);
     }
 
     public LockWaiters Waiters { get; }

@@ -97,11 +97,12 @@ internal sealed class MajorityRule
     }
 
     /// <summary>Waits until the other servers have a quorum without this one. Returns at once if they cannot get one.</summary>
-    public async Task LeaveAsync(TimeSpan limit)
+    public async Task LeaveAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
         Voter.BeginLeave();
         var startedAt = _context.Time.GetTimestamp();
-        while (IsNeeded() && _context.Time.GetElapsedTime(startedAt) < (limit < MaximumLeaveTime ? limit : MaximumLeaveTime))
+        limit = limit < MaximumLeaveTime ? limit : MaximumLeaveTime;
+        while (IsNeeded() && _context.Time.GetElapsedTime(startedAt) < limit && !cancellationToken.IsCancellationRequested)
         {
             await _context.Time.DelayAsync(LeavePoll, CancellationToken.None).ConfigureAwait(false);
         }

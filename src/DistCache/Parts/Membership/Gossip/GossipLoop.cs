@@ -152,10 +152,14 @@ internal sealed class GossipLoop : IMembership
     }
 
     /// <summary>Tells every member directly that this node is about to leave. Completes when each has replied or timed out.</summary>
-    public Task LeaveAsync(CancellationToken cancellationToken) => AnnounceAsync(MemberState.Leaving, cancellationToken);
+    public Task LeaveAsync(CancellationToken cancellationToken) =>
+        AnnounceAsync(now => _swim.Leave(MemberState.Leaving, now), cancellationToken);
 
     /// <summary>Tells every member directly that this node has left. After that the node takes no part in the protocol.</summary>
-    public Task LeftAsync(CancellationToken cancellationToken) => AnnounceAsync(MemberState.Left, cancellationToken);
+    public Task LeftAsync(CancellationToken cancellationToken) =>
+        AnnounceAsync(now => _swim.Leave(MemberState.Left, now), cancellationToken);
+
+    public Task AnnounceExitAsync() => AnnounceAsync(_swim.TellExit, CancellationToken.None);
 
     public void ReadSeedsSoon()
     {
@@ -449,10 +453,10 @@ internal sealed class GossipLoop : IMembership
         }
     }
 
-    private async Task AnnounceAsync(MemberState state, CancellationToken cancellationToken)
+    private async Task AnnounceAsync(Func<SwimTime, IReadOnlyList<SwimRequest>> announce, CancellationToken cancellationToken)
     {
         IReadOnlyList<SwimRequest> sends = [];
-        Step(now => sends = _swim.Leave(state, now));
+        Step(now => sends = announce(now));
         await Task.WhenAll(sends.Select(RequestAsync)).WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 

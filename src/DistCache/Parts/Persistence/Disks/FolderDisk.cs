@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Persistence;
 
 /// <summary>A directory of the file system. A lock file keeps other nodes out of it.</summary>
-/// <remarks>All calls run on the thread pool, because a disk may hang.</remarks>
+/// <remarks>All calls run on the thread pool, because a disk may hang. See <see cref="BlockThisThread"/> for the exception.</remarks>
 /// <param name="findPath">Returns the path, which may depend on the port that the node has opened.</param>
 /// <param name="logger">Warns of a lock that does not hold.</param>
 /// <param name="tryLock">Replaces <see cref="TryLock"/>, for a test that needs another kind of file system.</param>
@@ -15,6 +15,9 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger, Func<str
     /// <summary>The HResult of a file that another process has locked on Windows.</summary>
     private const int SharingViolation = unchecked((int)0x8007_0020);
 
+    [ThreadStatic]
+    private static bool _blocksThread;
+
     private readonly Lock _gate = new();
     private readonly Func<string, FileStream?> _tryLock = tryLock ?? TryLock;
     private FileStream? _lock;
@@ -22,6 +25,9 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger, Func<str
     private bool _isDisposed;
 
     public string Name => findPath();
+
+    /// <summary>From now on, the writes of this thread run on it. An exit must sync its log even if the thread pool is blocked.</summary>
+    public static void BlockThisThread() => _blocksThread = true;
 
     public ValueTask<IReadOnlyList<string>> OpenAsync() =>
         Run<IReadOnlyList<string>>(() =>
@@ -74,7 +80,7 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger, Func<str
         });
 
     /// <summary>Windows has no call for this. NTFS writes names in the order in which they were changed.</summary>
-    public ValueTask SyncAsync() => OperatingSystem.IsWindows() ? default : new(Task.Run(() => UnixFiles.SyncFolder(Name)));
+    public ValueTask SyncAsync() => OperatingSystem.IsWindows() ? default : Run(() => UnixFiles.SyncFolder(Name));
 
     public void Dispose()
     {
@@ -85,16 +91,25 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger, Func<str
         }
     }
 
-    private static ValueTask<T> Run<T>(Func<T> call) => new(Task.Run(call));
+    private static ValueTask<T> Run<T>(Func<T> call) => _blocksThread ? new(call()) : new(Task.Run(call));
+
+    private static ValueTask Run(Action call)
+    {
+        if (!_blocksThread)
+        {
+            return new(Task.Run(call));
+        }
+
+        call();
+        return default;
+    }
 
     private ValueTask Modify(Action call) =>
-        new(
-            Task.Run(() =>
-            {
-                TakeLock();
-                call();
-            })
-        );
+        Run(() =>
+        {
+            TakeLock();
+            call();
+        });
 
     private string PathOf(string name) => Path.Combine(Name, name);
 
@@ -183,7 +198,11 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger, Func<str
         {
             try
             {
-                await RandomAccess.WriteAsync(file.SafeFileHandle, pieces, Length).ConfigureAwait(false);
+                await (
+                    _blocksThread
+                        ? Run(() => RandomAccess.Write(file.SafeFileHandle, pieces, Length))
+                        : RandomAccess.WriteAsync(file.SafeFileHandle, pieces, Length)
+                ).ConfigureAwait(false);
             }
             catch (ArgumentOutOfRangeException exception)
             {
@@ -194,7 +213,7 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger, Func<str
             Length += pieces.Sum(static piece => (long)piece.Length);
         }
 
-        public ValueTask SyncAsync() => new(Task.Run(Sync));
+        public ValueTask SyncAsync() => Run(Sync);
 
         public async ValueTask<int> ReadAsync(long position, Memory<byte> buffer)
         {
