@@ -161,6 +161,7 @@ internal static class LayerMap
             "Locks.MajorityRule",
             "Locks.LockId",
             "Locks.LockLimits",
+            "Locks.LostLocks",
             "Engine",
             "Caches",
             "Hybrid",

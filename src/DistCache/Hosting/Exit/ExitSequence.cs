@@ -15,7 +15,7 @@ internal sealed class ExitSequence(ExitWatch watch)
     private static readonly TimeSpan StepTime = TimeSpan.FromSeconds(1);
 
     /// <summary>The time for sending an announcement whose replies may never come.</summary>
-    private static readonly TimeSpan SendTime = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan SendTime = TimeSpan.FromMilliseconds(100);
 
     /// <summary>The console logger writes on a background thread, which the exit would cut off.</summary>
     private static readonly TimeSpan LogTime = TimeSpan.FromMilliseconds(100);

@@ -27,12 +27,13 @@ internal sealed class ExitWarnings(NodeContext context, EngineLifecycle lifecycl
     public Task WarnOfLeaveAsync(ExitObstacle obstacle, TimeSpan elapsed) =>
         ExitThreads.RunApart(async () =>
         {
-            Log.ExitGivesUp(context.Logger, Self, "leave the cluster", Describe(obstacle));
             var hasHeirs = context.Routing.Current.OtherServers.Any(static member => member.State != MemberState.Leaving);
             if (hasHeirs && CountUnreported() is > 0 and var entries)
             {
                 Log.EntriesNotHandedOver(context.Logger, Self, entries, elapsed.TotalSeconds);
             }
+
+            Log.ExitGivesUp(context.Logger, Self, "leave the cluster", Describe(obstacle));
         });
 
     public Task WarnOfSaveAsync(ExitObstacle obstacle) =>
