@@ -281,6 +281,12 @@ internal static class LayerMap
     /// <summary>The project and the layer; deeper folders have no namespaces. The Redis project is all one layer.</summary>
     private static string[] InternalNamespacesOf(string path)
     {
+        // The full name of this class is a log category of the framework.
+        if (path == "DistCache/Hosting/Health/DefaultHealthCheckService.cs")
+        {
+            return ["Microsoft.Extensions.Diagnostics.HealthChecks"];
+        }
+
         if (Folders.ContainsKey(LayerOf(path)))
         {
             return [$"DistCache.{LayerOf(path)}"];

@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -40,7 +41,7 @@ internal static class ProbeLog
     private sealed class LoweringLogger<T>(IServiceProvider services) : ILogger<T>
         where T : class
     {
-        private readonly ILogger _inner = services.GetService<ILoggerFactory>()?.CreateLogger(Category) ?? NullLogger.Instance;
+        private readonly ILogger _inner = services.GetService<ILogger<DefaultHealthCheckService>>() ?? (ILogger)NullLogger.Instance;
 
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull => _inner.BeginScope(state);
@@ -59,7 +60,12 @@ internal static class ProbeLog
                 logLevel > LogLevel.Information
                 && state is IEnumerable<KeyValuePair<string, object?>> fields
                 && fields.Any(static field => field.Value is string text && Expected.TryGetValue(text, out _));
-            _inner.Log(isExpected ? LogLevel.Information : logLevel, eventId, state, exception, formatter);
+
+            // The framework has asked only whether the original level is enabled.
+            if (!isExpected || _inner.IsEnabled(LogLevel.Information))
+            {
+                _inner.Log(isExpected ? LogLevel.Information : logLevel, eventId, state, exception, formatter);
+            }
         }
     }
 }
