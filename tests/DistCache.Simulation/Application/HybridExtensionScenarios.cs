@@ -267,13 +267,16 @@ public sealed class HybridExtensionScenarios
     }
 
     [Test]
-    public void Batch_OfLargeObjectsBesideAPausedServer_LoadsNothingAgain([Values(1, Client)] int node, [Values(5_000, 50_000)] int length)
+    public void Batch_OfLargeObjectsBesideAPausedServer_WaitsForNoTimeoutAndLoadsNothingAgain(
+        [Values(1, Client)] int node,
+        [Values(5_000, 50_000)] int length
+    )
     {
         using var shop = new Shop { Row = new string('x', length) };
         shop.Await(shop.ManyAsync(0, Page));
         shop.Simulation.Nodes[2].Pause();
 
-        shop.Await(shop.ManyAsync(node, Page));
+        shop.Await(shop.ManyAsync(node, Page), new ReplicationOptions().Timeouts.PrimaryReply / 2);
 
         Assert.That(shop.LoadedIds, Is.EqualTo(Page));
     }

@@ -42,6 +42,53 @@ public sealed class BatchScenarios
         Assert.That(found.Values.Select(static item => item.Value.Length), Is.EqualTo(Keys.Select(_ => length)));
     }
 
+    /// <summary>The short values fill the link, so replicas answer for the long ones although no primary is in trouble.</summary>
+    [Test]
+    public void GetMany_OfMixedValuesOnASlowLink_FetchesEachLongValueOnce([Values(0, 1)] int clients)
+    {
+        const int Length = 200_000;
+        using var cluster = Form(clients, out var cache, servers: 3);
+        Entry[] entries = [.. Keys.Select((key, i) => new Entry(key, new byte[i % 3 == 0 ? Length : 2_000]))];
+        Await(cluster, cache.SetManyAsync(entries).AsTask());
+        cluster.Members.Network.BytesPerSecond = SlowBytesPerSecond;
+        var fetches = 0;
+        cluster.Members.Network.Sent = (_, message) => fetches += message is StampedReply { Bytes: >= Length } ? 1 : 0;
+
+        var found = Await(cluster, cache.GetManyAsync(Keys).AsTask()).Result;
+
+        Assert.That(Keys.Select(key => found[key].Value.Length), Is.EqualTo(entries.Select(static entry => entry.Value.Length)));
+        Assert.That(fetches, Is.InRange(1, Keys.Length / 3));
+    }
+
+    [Test]
+    public void GetMany_BesideAPausedServer_WaitsForNoTimeout([Values(5_000, 50_000, 200_000)] int length, [Values(0, 1)] int clients)
+    {
+        using var cluster = Form(clients, out var cache, servers: 3);
+        Await(cluster, cache.SetManyAsync(Keys.Select(key => new Entry(key, new byte[length]))).AsTask());
+        cluster.Servers[2].Pause();
+        var began = cluster.Simulation.Elapsed;
+
+        var found = Await(cluster, cache.GetManyAsync(Keys).AsTask()).Result;
+
+        Assert.That(found.Values.Select(static item => item.Value.Length), Is.EqualTo(Keys.Select(_ => length)));
+        Assert.That(cluster.Simulation.Elapsed - began, Is.LessThan(new ReplicationOptions().Timeouts.PrimaryReply / 2));
+    }
+
+    /// <summary>The call ends before the server is declared dead, after which an import would fill the link.</summary>
+    [Test]
+    public void GetMany_BesideAPausedServerOnASlowLink_ReadsAllKeys([Values(50_000, 200_000)] int length, [Values(0, 1)] int clients)
+    {
+        using var cluster = Form(clients, out var cache, servers: 3);
+        var keys = Keys[..(4 * SlowBytesPerSecond / length)];
+        Await(cluster, cache.SetManyAsync(keys.Select(key => new Entry(key, new byte[length]))).AsTask());
+        cluster.Members.Network.BytesPerSecond = SlowBytesPerSecond;
+        cluster.Servers[2].Pause();
+
+        var found = Await(cluster, cache.GetManyAsync(keys).AsTask()).Result;
+
+        Assert.That(found.Values.Select(static item => item.Value.Length), Is.EqualTo(keys.Select(_ => length)));
+    }
+
     [Test]
     public void GetMany_OfAFewValues_AsksOnceForEach()
     {

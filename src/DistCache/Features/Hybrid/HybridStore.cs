@@ -152,7 +152,15 @@ internal sealed class HybridStore(
             if (read.WithheldLength > 0)
             {
                 using var turn = await batch!.Reads.TakeTurnAsync(read.WithheldLength).ConfigureAwait(false);
-                var reading = entries.ReadAsync(key, ReadMode.Get with { IsPaced = true }, cancellationToken);
+                var reading = entries.ReadAsync(
+                    key,
+                    ReadMode.Get with
+                    {
+                        IsPaced = true,
+                        PrefersReplica = read.IsFromReplica,
+                    },
+                    cancellationToken
+                );
 
                 // A replica that has got its lease meanwhile answers at once, which says nothing about the link.
                 var isLocal = reading.IsCompleted;

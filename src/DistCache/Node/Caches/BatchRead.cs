@@ -11,8 +11,8 @@ internal sealed class BatchRead(string[] keys, TimeProvider time)
 {
     private readonly int _lowestLimit = BatchCall.MaximumUnknownLength(keys.Length);
 
-    /// <summary>The bytes that the last read of each key has fetched from another node, and the bytes that were withheld.</summary>
-    private readonly ConcurrentDictionary<string, (int Fetched, int Withheld)> _lengths = new();
+    /// <summary>For the last read of each key: the bytes fetched from another node, the bytes withheld, and who answered.</summary>
+    private readonly ConcurrentDictionary<string, (int Fetched, int Withheld, bool IsFromReplica)> _reads = new();
 
     /// <summary>Only a guess, so concurrent updates may overwrite each other.</summary>
     private volatile int _limit;
@@ -21,19 +21,23 @@ internal sealed class BatchRead(string[] keys, TimeProvider time)
     public async Task RunAsync(Func<string, int, ValueTask> read)
     {
         var limited = keys.Select(key => (Key: key, Limit: Math.Max(_lowestLimit, _limit)));
-        var first = new BatchCall(time) { MovedBytes = key => _lengths.GetValueOrDefault(key).Fetched };
-        await first.RunAsync(limited, static next => next, next => read(next.Key, next.Limit)).ConfigureAwait(false);
+        await CreateRound().RunAsync(limited, static next => next, next => read(next.Key, next.Limit)).ConfigureAwait(false);
 
-        var withheld = keys.Where(key => _lengths.GetValueOrDefault(key).Withheld > 0);
-        await new BatchCall(time).RunAsync(withheld, key => (key, _lengths[key].Withheld), key => read(key, 0)).ConfigureAwait(false);
+        var withheld = keys.Where(key => _reads.GetValueOrDefault(key).Withheld > 0);
+        await CreateRound().RunAsync(withheld, key => (key, _reads[key].Withheld), key => read(key, 0)).ConfigureAwait(false);
     }
 
-    public void Record(string key, int fetchedBytes, int withheldBytes)
+    public bool WasAnsweredByReplica(string key) => _reads[key].IsFromReplica;
+
+    public void Record(string key, int fetchedBytes, int withheldBytes, bool isFromReplica)
     {
-        _lengths[key] = (fetchedBytes, withheldBytes);
+        _reads[key] = (fetchedBytes, withheldBytes, isFromReplica);
 
         // The limit decays, so that one long value does not throttle many short ones. Beside a large value, a second request costs little.
         var length = Math.Max(fetchedBytes, withheldBytes);
         _limit = Math.Max(_limit - (_limit / 32), length <= PeerLimits.InlineBytes ? 2 * length : 0);
     }
+
+    /// <summary>A value that this node has read from its own memory says nothing about the link.</summary>
+    private BatchCall CreateRound() => new(time) { MovedBytes = key => _reads.GetValueOrDefault(key).Fetched };
 }

@@ -322,7 +322,13 @@ internal sealed class VersionedCache(
         }
 
         var isRepeated = batch is not null && maximumLength == 0;
-        var mode = ReadMode.Get with { IsForAtomic = CertainRead.IsRunning, MaximumLength = maximumLength, IsPaced = isRepeated };
+        var mode = ReadMode.Get with
+        {
+            IsForAtomic = CertainRead.IsRunning,
+            MaximumLength = maximumLength,
+            IsPaced = isRepeated,
+            PrefersReplica = isRepeated && batch!.WasAnsweredByReplica(key),
+        };
         if (mode.IsForAtomic && RunningUpdate.Current is { } update)
         {
             await update.WaitForTurnAsync(data.UpdateTurns, bytes, _time, cancellationToken).ConfigureAwait(false);
@@ -340,7 +346,7 @@ internal sealed class VersionedCache(
                 item = await ConfirmMissAsync(key, bytes, cancellationToken).ConfigureAwait(false);
             }
 
-            batch?.Record(key, isLocal ? 0 : item?.Value.Length ?? 0, read.WithheldLength);
+            batch?.Record(key, isLocal ? 0 : item?.Value.Length ?? 0, read.WithheldLength, read.IsFromReplica);
             if (read.WithheldLength > 0)
             {
                 operation?.Deferred();

@@ -62,7 +62,7 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
         pending.Request.MaximumValueLength = mode is { Reserve: not null, WithValue: true }
             ? mode.GuessedLength + ReadMode.UnreservedBytes
             : mode.MaximumLength;
-        pending.IsPaced = mode.IsPaced;
+        (pending.IsPaced, pending.PrefersReplica) = (mode.IsPaced, mode.PrefersReplica);
         var reply = await _reads.RunAsync(pending, cancellationToken).ConfigureAwait(false);
         mode.Reserve?.Invoke(-mode.GuessedLength);
         var isDoubtedByOwner = reply is { IsInDoubt: true };

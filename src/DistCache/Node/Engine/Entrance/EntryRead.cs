@@ -57,6 +57,12 @@ internal readonly record struct ReadMode
 
     /// <summary>A batch counts the reply as bytes in flight. The read is not hedged: the losing reply would not be counted.</summary>
     public bool IsPaced { get; init; }
+
+    /// <summary>
+    /// A replica has answered the previous read of the key, so the primary is asked last. A paced read thereby follows the hedge of the
+    /// read that has found its length, and neither waits for a frozen primary nor fetches the value twice.
+    /// </summary>
+    public bool PrefersReplica { get; init; }
 }
 
 /// <summary>What a read proves. <see cref="ReadJudge"/> decides that.</summary>
@@ -119,6 +125,9 @@ internal readonly record struct EntryRead(
 
     /// <summary>Above 0, the hit lacks its value. Read again with this <see cref="ReadMode.GuessedLength"/>.</summary>
     public int WithheldLength { get; init; }
+
+    /// <summary>The owners were asked, and a replica has answered instead of the primary.</summary>
+    public bool IsFromReplica { get; init; }
 
     public bool IsHit => Status == ReadStatus.Hit;
 

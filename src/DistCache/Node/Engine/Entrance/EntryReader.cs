@@ -184,6 +184,7 @@ internal sealed class EntryReader(
             {
                 EndsAt = reply.EndsAt,
                 WithheldLength = reply.WithheldLength,
+                IsFromReplica = reply.Role == SlotRole.Replica,
             };
         }
         finally

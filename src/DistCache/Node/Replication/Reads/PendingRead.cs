@@ -47,6 +47,9 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
     /// <summary>Other owners are asked only after the primary has failed or timed out.</summary>
     public bool IsPaced { get; set; }
 
+    /// <summary>The primary is asked only after the other owners have failed, or have not settled the read.</summary>
+    public bool PrefersReplica { get; set; }
+
     /// <summary>The reply that was late for the hedge timer. It still counts when it comes.</summary>
     public Task<PeerReply> Late => _late!.Task;
 
@@ -61,7 +64,7 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
         key.CopyTo(_key);
         (_request.Key, _request.Renew, _request.WithValue, _request.Holder) = (_key.AsMemory(0, key.Length), renew, withValue, 0);
         (_request.Trace, _request.MaximumValueLength) = (Tracing.Current, 0);
-        (Slot, StartedAt, _isFollowing, IsPaced) = (slot, startedAt, false, false);
+        (Slot, StartedAt, _isFollowing, IsPaced, PrefersReplica) = (slot, startedAt, false, false, false);
     }
 
     /// <summary>

@@ -280,6 +280,7 @@ internal sealed class QuorumRead(
                     !_asked.Exists(asked => asked.Owner == owner) && (_hasRestarted || !_unresponsive.Contains(owner.Record.Identity))
                 )
                 .OrderByDescending(owner => context.PeerClient.IsReachable(owner, routing))
+                .ThenBy(IsAvoided)
         );
         var atOnce = AnswersWanted + _asked.Count(static asked => !asked.Reply.IsCompleted);
         while (owners.Count + _asked.Count > 0)
@@ -307,7 +308,7 @@ internal sealed class QuorumRead(
             }
 
             var any = Task.WhenAny(_asked.Select(static asked => asked.Reply));
-            var mayHedge = owners.Count > 0 && !any.IsCompleted;
+            var mayHedge = owners.TryPeek(out var spare) && !IsAvoided(spare) && !any.IsCompleted;
             var next = mayHedge ? Task.WhenAny(any, Task.Delay(pending.HedgeDelay, context.Time, CancellationToken.None)) : (Task)any;
 
             // The token ends the requests to other nodes, but not a read of this node's disk.
@@ -337,6 +338,10 @@ internal sealed class QuorumRead(
             await AskHoldersAsync(holders[false].Union(_proof.Holders).Except(skipped)).ConfigureAwait(false);
         }
     }
+
+    /// <summary>See <see cref="PendingRead.PrefersReplica"/>. This node's own answer needs no network, so it is never avoided.</summary>
+    private bool IsAvoided(Member owner) =>
+        pending.PrefersReplica && !routing.IsSelf(owner) && owner == routing[routing.SlotMap.Owners(pending.Slot)[0]];
 
     /// <summary>Releases a reply for which the read no longer waits.</summary>
     private static async Task ReleaseAsync(Task<PeerReply> late)

@@ -137,7 +137,7 @@ internal sealed class ReadCoordinator(
             var routing = _routingManager.Current;
             var primary = routing[routing.SlotMap.Owners(read.Slot)[0]];
             Task<PeerReply>? asked = null;
-            if (_options.ReadFrom != ReadFrom.Majority && !routing.IsSelf(primary) && _peerClient.IsUsable(primary))
+            if (_options.ReadFrom != ReadFrom.Majority && !read.PrefersReplica && !routing.IsSelf(primary) && _peerClient.IsUsable(primary))
             {
                 read.Ticket = nearCopies.Begin(read.Request, read.Slot, routing, read.StartedAt);
                 var reply = await read.AskAsync(
