@@ -326,6 +326,18 @@ internal sealed class MixedFeatureTests(string release) : IDisposable
         );
 
     [Test]
+    public async Task ObjectOfAnotherShape_WhoseReadersTagTheOtherReleaseRemoves_IsNotReturned([Values(NewServer, NewClient)] int reader)
+    {
+        var path = $"shapes/role/role-{reader}";
+        await CallAsync(OldServer, Put, path);
+        Assert.That(await CallAsync(reader, Get, path), Is.EqualTo("admin"));
+
+        await CallAsync(OldClient, Delete, path);
+
+        Assert.That(await CallAsync(reader, Get, path), Is.EqualTo("none"));
+    }
+
+    [Test]
     public async Task Tool_OfThisBuild_SaysThatTheOldServerMayStop()
     {
         var command = $"may-stop --node {Cluster.NameOf(OldServer)} --wait 50s --strict --cluster cluster-tests";

@@ -25,12 +25,14 @@ internal static class EntryShapes
     /// <param name="serializer">The caller's serializer.</param>
     /// <param name="entry">The entry.</param>
     /// <param name="canLoad">The caller's factory may run.</param>
+    /// <param name="tags">The tags of a caller that cannot load.</param>
     /// <param name="mayKeep">The object may enter the local cache, where callers that can load would find it too.</param>
     public static HybridEntry? Select<T>(
         CacheScope scope,
         IHybridCacheSerializer<T> serializer,
         in HybridEntry entry,
         bool canLoad,
+        IEnumerable<string>? tags,
         out bool mayKeep
     )
     {
@@ -57,7 +59,11 @@ internal static class EntryShapes
         )
         {
             mayKeep = false;
-            if (canLoad || !scope.Losses.AdmitsShape(typeof(T), fit))
+            if (
+                canLoad
+                || IsRemovedFor(scope, HybridStore.EncodeTags(scope.Prefix, [.. tags?.OfType<string>() ?? []]), entry)
+                || !scope.Losses.AdmitsShape(typeof(T), fit)
+            )
             {
                 if (scope.Store.IsFirstReloadOf(typeof(T)))
                 {
@@ -91,9 +97,17 @@ internal static class EntryShapes
         value = default;
         var first = StampedJson.Read(entry.Payload);
         return HasOtherShape(request, entry)
+            && !IsRemovedFor(request.Scope, request.Tags, entry)
             && TypeShape.Of(request.Serializer)!.CanRead(first)
             && request.TryRead(entry with { Content = first.Json }, out value);
     }
+
+    /// <summary>
+    /// Whether one of a caller's tags was removed after the stored object was made. The entry may lack that tag, because the build that
+    /// has stored it did not pass the tag yet. The object stays for that build, but must not stand in for the caller's own.
+    /// </summary>
+    public static bool IsRemovedFor(CacheScope scope, ReadOnlyMemory<byte> tags, in HybridEntry entry) =>
+        scope.Store.IsRemoved(entry.StartedAt, tags.Span, scope.Everything);
 
     /// <summary>
     /// Adds a new object to an entry with objects of other shapes. The result has the tags of both. The old object stays first, where

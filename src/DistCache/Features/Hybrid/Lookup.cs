@@ -161,7 +161,7 @@ internal sealed class Lookup<T>(
             if (
                 !settings.ReadsCluster
                 || fresh is not { } held
-                || EntryShapes.Select(scope, serializer, held, settings.RunsFactory, out var mayKeep) is not { } entry
+                || EntryShapes.Select(scope, serializer, held, settings.RunsFactory, tags, out var mayKeep) is not { } entry
                 || !FactoryRequest<T>.TryRead(scope, serializer, entry, out value)
             )
             {

@@ -37,7 +37,16 @@ internal static class ShapeRoutes
         app.MapPost("/shapes/stock/{key}/{stock}", async (string key, int stock) =>
             (await hybrid.GetOrCreateAsync(key, _ => ValueTask.FromResult(new StockedOffer(DayOfWeek.Monday, stock)))).Stock
         );
+        app.MapPut("/shapes/role/{key}", (string key) => hybrid.SetAsync(key, new Role("admin")).AsTask());
+        app.MapDelete("/shapes/role/{key}", (string key) => hybrid.RemoveByTagAsync(key).AsTask());
+        app.MapGet("/shapes/role/{key}", async (string key) =>
+            (await hybrid.GetOrCreateAsync<GrantedRole?>(key, static _ => default, tags: [key]))?.Name ?? "none"
+        );
     }
+
+    private sealed record Role(string Name);
+
+    private sealed record GrantedRole(string Name, string? GrantedBy);
 
     private sealed record Offer(DayOfWeek Day);
 

@@ -262,6 +262,19 @@ internal sealed class ChangedTypeTests : IDisposable
         Assert.That((await GetAsync(_new, NewLamp with { Stock = 8 })).Stock, Is.EqualTo(8));
     }
 
+    [Test]
+    public async Task NullFactory_AfterATenantRemovedItsTag_CountsOnlyForThatTenant([Values("tag", "*")] string removed)
+    {
+        var tenant = new ClusterHybridCache(_store, SerializerTable.Default, "red:hybrid:", new LossWarning(_log));
+        await _old.SetAsync("key", OldLamp);
+        await tenant.SetAsync("key", OldLamp);
+
+        await tenant.RemoveByTagAsync(removed);
+
+        Assert.That(await GetAsync<Noted?>(tenant, null), Is.Null);
+        Assert.That(await GetAsync<Noted?>(_new, null), Is.EqualTo(new Noted("lamp", 950)));
+    }
+
     private async Task<T> GetAsync<T>(ClusterHybridCache cache, T row, HybridCacheEntryOptions? options = null, string tag = "tag")
     {
         return await cache.GetOrCreateAsync("key", Load, options, [tag]);

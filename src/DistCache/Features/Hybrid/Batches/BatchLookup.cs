@@ -87,7 +87,7 @@ internal sealed class BatchLookup<TId, T>(HybridCache cache, TId[] ids, BatchLoa
         try
         {
             _results[call.Index] = await (
-                _onlyReads ? LinkedCalls.ProbeAsync<T>(cache, call.Key, options, call.Cancellation.Token) : GetAsync(call, key)
+                _onlyReads ? LinkedCalls.ProbeAsync<T>(cache, call.Key, options, call.Tags, call.Cancellation.Token) : GetAsync(call, key)
             ).ConfigureAwait(false);
         }
         catch (Exception exception)

@@ -23,7 +23,7 @@ public static class DistCacheHybridExtensions
         ArgumentNullException.ThrowIfNull(key);
         return ClusterHybridCache.TryHit<T>(cache, key, options: null, cancellationToken, out var value)
             ? new((true, value))
-            : LinkedCalls.ProbeAsync<T>(cache, key, options: null, cancellationToken);
+            : LinkedCalls.ProbeAsync<T>(cache, key, options: null, tags: null, cancellationToken);
     }
 
     /// <summary>Gets many objects, and loads the missing ones together. Each object is an ordinary entry.</summary>

@@ -13,6 +13,7 @@ internal static class LinkedCalls
         HybridCache cache,
         string key,
         HybridCacheEntryOptions? options,
+        string[]? tags,
         CancellationToken cancellationToken
     )
     {
@@ -20,7 +21,7 @@ internal static class LinkedCalls
         try
         {
             var value = await cache
-                .GetOrCreateAsync(key, Miss, LinkFlags.Mark(options, LinkFlags.Probe), tags: null, cancellationToken)
+                .GetOrCreateAsync(key, Miss, LinkFlags.Mark(options, LinkFlags.Probe), tags, cancellationToken)
                 .ConfigureAwait(false);
             return isMiss ? default : (true, value);
         }

@@ -50,7 +50,7 @@ internal sealed record FactoryRequest<T>(
         };
 
     /// <summary>The entry with its object for this shape of the type; null if it has only objects of other shapes.</summary>
-    public HybridEntry? Select(in HybridEntry entry) => EntryShapes.Select(Scope, Serializer, entry, canLoad: true, out _);
+    public HybridEntry? Select(in HybridEntry entry) => EntryShapes.Select(Scope, Serializer, entry, canLoad: true, tags: null, out _);
 
     /// <summary>
     /// Deserializes the object of an entry. Returns false if there is no object, or if it cannot be read, for example because its type has

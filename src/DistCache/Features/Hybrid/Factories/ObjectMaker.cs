@@ -182,16 +182,21 @@ internal sealed class ObjectMaker<T>(
 
         await _store.Time.CancelAsync(stop).ConfigureAwait(false);
         await renewal.ConfigureAwait(false);
-        if (failure is null && HasOtherShape(held) && TryUseOtherShape(value, held.Value, out var stored))
+        if (failure is not null)
+        {
+            return await FallBackAsync(failure, claim, held).ConfigureAwait(false);
+        }
+
+        var final = factory.Revise?.Invoke(request) ?? request;
+        if (HasOtherShape(held) && TryUseOtherShape(request with { Tags = final.Tags }, value, held.Value, out var stored))
         {
             _store.NoteReload(typeof(T), leavesOtherShape: true);
             await ReleaseAsync(claim, hasFactorySucceeded: true).ConfigureAwait(false);
-            return new Made<T>(stored, Serialized: null, IsOfOtherShape: true);
+            var hasRemovedTag = EntryShapes.IsRemovedFor(_scope, final.Tags, held.Value);
+            return new Made<T>(stored, Serialized: null, IsOfOtherShape: true, HasRemovedTag: hasRemovedTag);
         }
 
-        return failure is null
-            ? await StoreAsync(factory.Revise?.Invoke(request) ?? request, value, startedAt, claim, held).ConfigureAwait(false)
-            : await FallBackAsync(failure, claim, held).ConfigureAwait(false);
+        return await StoreAsync(final, value, startedAt, claim, held).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -214,12 +219,12 @@ internal sealed class ObjectMaker<T>(
     /// Reads the stored object if the factory's result is empty. That object is not cached for this shape, so a factory that can reload it
     /// still runs. A result that equals the stored object, such as an empty list, counts as reloaded.
     /// </summary>
-    private bool TryUseOtherShape(T result, in HybridEntry held, [MaybeNullWhen(false)] out T stored)
+    private bool TryUseOtherShape(FactoryRequest<T> tagged, T result, in HybridEntry held, [MaybeNullWhen(false)] out T stored)
     {
         stored = default;
         var defaults = TypeShape.Of(request.Serializer)!.Defaults;
         return defaults.IsEmpty(result)
-            && EntryShapes.TryReadOtherShape(request, held, out stored)
+            && EntryShapes.TryReadOtherShape(tagged, held, out stored)
             && !defaults.SerializeAlike(result, stored)
             && _scope.Losses.AdmitsShape(typeof(T), ShapeFit.Other);
     }
