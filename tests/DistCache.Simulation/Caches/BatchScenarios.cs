@@ -42,22 +42,23 @@ public sealed class BatchScenarios
         Assert.That(found.Values.Select(static item => item.Value.Length), Is.EqualTo(Keys.Select(_ => length)));
     }
 
-    /// <summary>The short values fill the link, so replicas answer for the long ones although no primary is in trouble.</summary>
     [Test]
-    public void GetMany_OfMixedValuesOnASlowLink_FetchesEachLongValueOnce([Values(0, 1)] int clients)
+    public void GetMany_OnASlowLinkAfterAShortPause_FetchesEachValueOnce()
     {
         const int Length = 200_000;
-        using var cluster = Form(clients, out var cache, servers: 3);
-        Entry[] entries = [.. Keys.Select((key, i) => new Entry(key, new byte[i % 3 == 0 ? Length : 2_000]))];
-        Await(cluster, cache.SetManyAsync(entries).AsTask());
+        using var cluster = Form(clients: 1, out var cache, servers: 3);
+        var keys = Keys[..20];
+        Await(cluster, cache.SetManyAsync(keys.Select(static key => new Entry(key, new byte[Length]))).AsTask());
         cluster.Members.Network.BytesPerSecond = SlowBytesPerSecond;
         var fetches = 0;
         cluster.Members.Network.Sent = (_, message) => fetches += message is StampedReply { Bytes: >= Length } ? 1 : 0;
+        cluster.Servers[2].Pause();
 
-        var found = Await(cluster, cache.GetManyAsync(Keys).AsTask()).Result;
+        var call = cache.GetManyAsync(keys).AsTask();
+        cluster.Simulation.Run(TimeSpan.FromMilliseconds(50));
+        cluster.Servers[2].Resume();
 
-        Assert.That(Keys.Select(key => found[key].Value.Length), Is.EqualTo(entries.Select(static entry => entry.Value.Length)));
-        Assert.That(fetches, Is.InRange(1, Keys.Length / 3));
+        Assert.That((Await(cluster, call).Result.Count, fetches), Is.EqualTo((keys.Length, keys.Length)));
     }
 
     [Test]
@@ -72,6 +73,24 @@ public sealed class BatchScenarios
 
         Assert.That(found.Values.Select(static item => item.Value.Length), Is.EqualTo(Keys.Select(_ => length)));
         Assert.That(cluster.Simulation.Elapsed - began, Is.LessThan(new ReplicationOptions().Timeouts.PrimaryReply / 2));
+    }
+
+    /// <summary>Slow replies raise the hedge delay, for which each read of the paused server keeps its room.</summary>
+    [Test]
+    public void GetMany_OfMediumValuesBesideAPausedServer_WaitsForFewHedges()
+    {
+        using var cluster = Form(clients: 1, out var cache, servers: 3);
+        string[] keys = [.. Enumerable.Range(0, 300).Select(static number => $"k{number}")];
+        Await(cluster, cache.SetManyAsync(keys.Select(static key => new Entry(key, new byte[30_000]))).AsTask());
+        cluster.Members.Network.Default = new Link(TimeSpan.FromMilliseconds(8), TimeSpan.FromMilliseconds(9));
+        Await(cluster, cache.GetManyAsync(keys.Select(static key => $"absent {key}")).AsTask());
+        cluster.Servers[2].Pause();
+        var began = cluster.Simulation.Elapsed;
+
+        var found = Await(cluster, cache.GetManyAsync(keys).AsTask()).Result;
+
+        Assert.That(found, Has.Count.EqualTo(keys.Length));
+        Assert.That(cluster.Simulation.Elapsed - began, Is.LessThan(new ReplicationOptions().Timeouts.PrimaryReply));
     }
 
     /// <summary>The call ends before the server is declared dead, after which an import would fill the link.</summary>

@@ -17,10 +17,16 @@ internal sealed class BatchRead(string[] keys, TimeProvider time)
     /// <summary>Only a guess, so concurrent updates may overwrite each other.</summary>
     private volatile int _limit;
 
+    /// <summary>
+    /// A replica has answered for a primary. Each read of that primary may keep its room for the hedge delay, so the remaining reads take
+    /// the lowest limit, with which they all wait side by side.
+    /// </summary>
+    private volatile bool _hasHedged;
+
     /// <summary>Calls <paramref name="read"/> with each key and its length limit, which is 0 in the second round.</summary>
     public async Task RunAsync(Func<string, int, ValueTask> read)
     {
-        var limited = keys.Select(key => (Key: key, Limit: Math.Max(_lowestLimit, _limit)));
+        var limited = keys.Select(key => (Key: key, Limit: _hasHedged ? _lowestLimit : Math.Max(_lowestLimit, _limit)));
         await CreateRound().RunAsync(limited, static next => next, next => read(next.Key, next.Limit)).ConfigureAwait(false);
 
         var withheld = keys.Where(key => _reads.GetValueOrDefault(key).Withheld > 0);
@@ -32,6 +38,10 @@ internal sealed class BatchRead(string[] keys, TimeProvider time)
     public void Record(string key, int fetchedBytes, int withheldBytes, bool isFromReplica)
     {
         _reads[key] = (fetchedBytes, withheldBytes, isFromReplica);
+        if (isFromReplica)
+        {
+            _hasHedged = true;
+        }
 
         // The limit decays, so that one long value does not throttle many short ones. Beside a large value, a second request costs little.
         var length = Math.Max(fetchedBytes, withheldBytes);
