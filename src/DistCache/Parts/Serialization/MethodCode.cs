@@ -58,8 +58,27 @@ internal static class MethodCode
             );
     }
 
-    /// <summary>Whether a method certainly reads nothing but objects that it is given: no clock, no culture and no static variable.</summary>
-    public static bool IsSelfContained(MethodBase method) => IsSelfContained(method, []);
+    public static bool IsEmpty(MethodBase method) =>
+        Read(method).TrueForAll(static one => one.Code == OpCodes.Nop || one.Code == OpCodes.Ret);
+
+    /// <summary>The fields and methods that a method uses, directly or through other methods of the application.</summary>
+    public static HashSet<MemberInfo> FindUses(MethodBase method)
+    {
+        HashSet<MemberInfo> uses = [];
+        Queue<MethodBase> open = new([method]);
+        for (var count = 0; count < MostMethods && open.TryDequeue(out var next); count++)
+        {
+            foreach (var member in Read(next).Select(static one => one.Member).OfType<MemberInfo>().Where(uses.Add))
+            {
+                if (member is MethodBase { DeclaringType: { } type } called && !Members.IsOfFramework(type))
+                {
+                    open.Enqueue(called);
+                }
+            }
+        }
+
+        return uses;
+    }
 
     /// <summary>Whether a read-only field has the same value in every object, because only a constant initializer sets it.</summary>
     [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "A constructor that the trimmer has removed never runs.")]
@@ -75,34 +94,13 @@ internal static class MethodCode
             var start = store < 1 ? 0 : code.FindLastIndex(store - 1, static one => one.Code == OpCodes.Stfld) + 1;
             return store < code.FindIndex(static one => one.Code == OpCodes.Call && one.Member is ConstructorInfo)
                 && code[start..Math.Max(store, 0)]
-                    .TrueForAll(static one => (!one.LoadsArgument || one.Code == OpCodes.Ldarg_0) && IsSelfContained(one, []));
+                    .TrueForAll(static one => (!one.LoadsArgument || one.Code == OpCodes.Ldarg_0) && IsConstantPart(one.Member));
         });
 
-    private static bool IsSelfContained(MethodBase method, HashSet<MethodBase> seen) =>
-        method.DeclaringType is { } type && Members.IsOfFramework(type) ? IsCalculation(method, type)
-        : !seen.Add(method) ? true
-        : seen.Count < MostMethods && Read(method) is [_, ..] code && code.TrueForAll(one => IsSelfContained(one, seen));
-
-    private static bool IsSelfContained(Instruction instruction, HashSet<MethodBase> seen) =>
-        instruction.Member switch
-        {
-            // The compiler keeps lambdas in static fields.
-            FieldInfo field => !field.IsStatic || field.IsInitOnly || field.Name.StartsWith('<') && !Members.IsAutomatic(field),
-            MethodBase method => IsSelfContained(method, seen),
-            _ => true,
-        };
-
-    /// <summary>Whether a method of .NET is known to depend only on its arguments.</summary>
-    private static bool IsCalculation(MethodBase method, Type type) =>
-        method.IsConstructor
-        || method.Name.StartsWith("op_", StringComparison.Ordinal)
-        || (
-            method.Name is not ("ToString" or "Format" or "ToUpper" or "ToLower")
-            && (
-                type.Name is "Nullable`1" or nameof(String) or nameof(Math) or nameof(TimeSpan) or nameof(Enumerable)
-                || type.Namespace!.StartsWith("System.Collections", StringComparison.Ordinal)
-            )
-        );
+    /// <summary>Some constants need a call, as <c>1.5m</c> and <c>TimeSpan.FromDays(1)</c> do.</summary>
+    private static bool IsConstantPart(MemberInfo? member) =>
+        member is null or FieldInfo { IsInitOnly: true }
+        || member.DeclaringType?.Name is nameof(Decimal) or nameof(TimeSpan) or "Nullable`1";
 
     /// <summary>Decodes a method as ECMA-335, partition III, describes.</summary>
     private static List<Instruction> Read(MethodBase? method)

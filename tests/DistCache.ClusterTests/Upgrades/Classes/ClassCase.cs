@@ -8,6 +8,13 @@ namespace DistCache.ClusterTests.Classes;
 /// <param name="IsReadElsewhere">The reader has a later time and another culture than the writer.</param>
 internal sealed record ClassCase(int Seed, ClassModel Class, Wrapper Wrapper, JsonChoice Options, bool IsReadElsewhere)
 {
+    public bool ReadsClockOrCulture =>
+        Class
+            .Classes.SelectMany(static model => model.Members)
+            .Any(static member =>
+                member.Kind is MemberKind.LazyFromClock or (>= MemberKind.FallbackToClock and <= MemberKind.CultureOrField)
+            );
+
     /// <summary>The cases that are simpler in one respect.</summary>
     public IEnumerable<ClassCase> Simplify() =>
         Class

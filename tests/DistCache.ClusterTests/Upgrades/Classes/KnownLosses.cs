@@ -19,7 +19,7 @@ internal static partial class KnownLosses
     {
         var members = one.Class.Classes.SelectMany(static model => model.Members).ToDictionary(static member => member.Id);
         var omitsMembers = one.Options is JsonChoice.OmitReadOnlyProperties or JsonChoice.OmitReadOnlyFields;
-        var isUnconfirmed = isPlainUnchanged && NeedsPublicConstructor(one, members.Values);
+        var isUnconfirmed = isPlainUnchanged && NeedsPublicConstructor(one);
         if (copy.Failure is not null)
         {
             // Plain JSON cannot construct a class that the contract fails to restore, so it has skipped the member.
@@ -57,9 +57,9 @@ internal static partial class KnownLosses
         failure is NotSupportedException or InvalidOperationException && failure.Message.Contains("constructor", StringComparison.Ordinal);
 
     /// <summary>Whether plain JSON uses another constructor than the contract, and its result now serializes to other JSON.</summary>
-    private static bool NeedsPublicConstructor(ClassCase one, IEnumerable<MemberModel> members) =>
+    private static bool NeedsPublicConstructor(ClassCase one) =>
         one.IsReadElsewhere
-        && members.Any(static member => member.Kind is >= FallbackToClock and <= CultureOrField)
+        && one.ReadsClockOrCulture
         && one.Class.Classes.Any(static model => model.Construction == Construction.ParametersAndPrivate);
 
     private static bool IsSkippedAndInitialized(MemberModel member) =>

@@ -105,7 +105,7 @@ internal sealed class MemberSource(MemberModel member, ClassModel owner)
             Backed or BackedByOtherName => $"=> {Field};",
             ReadOnlyView => $"=> {Field}?.AsReadOnly();",
             FilteredView => $"=> {Field}?.FindAll(one => one != \"a\");",
-            Scaled => $"=> {Field} * 2;",
+            Scaled => member.Id % 2 == 0 ? $"=> {Field} * 2;" : $"=> Convert.ToInt32({Field} + 4.9m);",
             Computed => $"=> {Other} + 1;",
             Lazy => $"=> {Field} ??= {Sample(0)};",
             LazyFromMember => $"=> {Field} ??= {Other} + 1;",

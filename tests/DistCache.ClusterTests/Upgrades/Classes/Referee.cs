@@ -35,6 +35,7 @@ internal sealed class Referee(Contestant release06, Contestant release07, Contes
             : ours.IsUnchanged ? new(of07.IsUnchanged ? "unchanged" : "unchanged, unlike in 0.7")
             : of07.IsUnchanged ? new("0.7 returns it unchanged", IsFault: true)
             : ours.Failure is not null && of07.Failure is null ? new("0.7 reads it", IsFault: true)
+            : LosesRefusedMember(trial.Case, of07, ours) ? new("0.7 refuses to lose a member that this build loses", IsFault: true)
             : !of06.IsUnchanged && !isPlainUnchanged ? new("no serializer returns it unchanged")
             : KnownLosses.Explain(trial.Case, ours, isPlainUnchanged) is { } kind ? new($"known loss: {kind}")
             : new(
@@ -63,4 +64,11 @@ internal sealed class Referee(Contestant release06, Contestant release07, Contes
             {CaseSource.Of(trial.Case)}
             """;
     }
+
+    /// <summary>Only the clock or the culture can explain a getter that differs from the JSON.</summary>
+    private static bool LosesRefusedMember(ClassCase one, Copy of07, Copy ours) =>
+        !one.ReadsClockOrCulture
+        && of07.Failure?.Message.Split('.') is [var start, .., ['M', .. var id], ""]
+        && start.StartsWith("JSON cannot restore", StringComparison.Ordinal)
+        && Array.Exists(ours.Changed, path => path.EndsWith($"/_m{id}", StringComparison.Ordinal));
 }

@@ -43,6 +43,12 @@ internal sealed class RefusalTests
     public void Getter_ThatNeedsAHiddenField_IsRefused() =>
         Assert.That(() => Read<Answer>("""{"Value":7}"""), Throws.TypeOf<NotSupportedException>().With.Message.Contain("Answer.Value"));
 
+    [TestCase("""{"End":"2001-01-31T00:00:00"}""")]
+    [TestCase("""{"Total":46.9}""")]
+    [TestCase("""{"Code":"A7-1"}""")]
+    public void Getter_ThatOnlyCalculatesFromItsField_IsRefused(string json) =>
+        Assert.That(() => Read<Subscription>(json), Throws.TypeOf<NotSupportedException>().With.Message.Contain("cannot restore"));
+
     [Test]
     public void OmittedMember_ThatIsConstantOrMemoized_IsNoLoss()
     {
@@ -154,6 +160,21 @@ internal sealed class RefusalTests
         private bool IsConfirmed() => _confirmations.Any(static one => one.Length > 0);
     }
 
+    private sealed class Subscription
+    {
+        private readonly DateTime _start = DateTime.MinValue;
+        private readonly decimal _total = 1;
+        private readonly string _code = "";
+
+        private Subscription() { }
+
+        public DateTime End => _start.AddDays(30);
+
+        public decimal Total => decimal.Round(_total + 4.9m, 2);
+
+        public string Code => $"{_code}-{_code.Length}";
+    }
+
     private sealed class Invoice
     {
         private decimal? _gross;
@@ -175,7 +196,7 @@ internal sealed class RefusalTests
     {
         private Generated() { }
 
-        public Guid Id { get; } = Guid.NewGuid();
+        public Guid Id { get; } = Guid.CreateVersion7();
     }
 
     private sealed class Flagged

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using DistCache.Serialization;
 
 namespace DistCache.Tests.Serialization;
@@ -23,6 +24,21 @@ internal sealed class SetterOrderTests
     {
         var copy = Copy(new Draft { Title = "tea" }.Lock());
         Assert.That((copy.Title, copy.IsLocked, copy.CountEdits()), Is.EqualTo(("tea", true, 1)));
+    }
+
+    [Test]
+    public void Getter_ThatMemoizesAValueOfItsParent_WaitsForTheParent()
+    {
+        var copy = Read<Line>("""{"Count":2,"Total":6,"Tax":3}"""u8.ToArray());
+        copy.Rate = 3;
+        Assert.That((copy.Total, copy.Tax), Is.EqualTo((6, 3)));
+    }
+
+    [Test]
+    public void Getter_ThatNeedsTheCallback_DoesNotBringBackThePublicConstructor()
+    {
+        var copy = Read<Order>("""{"Id":1,"Gross":2}"""u8.ToArray());
+        Assert.That((copy.Gross, copy.CountEvents()), Is.EqualTo((2, 0)));
     }
 
     private static T Copy<T>(T value) => Read<T>(JsonSerializer.SerializeToUtf8Bytes(value));
@@ -57,6 +73,57 @@ internal sealed class SetterOrderTests
             get;
             set => field = value < Steps.Count ? value : throw new ArgumentOutOfRangeException(nameof(value));
         }
+    }
+
+    private sealed class Line
+    {
+        private int? _total;
+        private int? _tax;
+
+        private Line() { }
+
+        [JsonIgnore]
+        public int Rate { get; set; }
+
+        public int Count { get; set; }
+
+        public int Total
+        {
+            get => _total ??= Count * Rate;
+            set { }
+        }
+
+        public int Tax
+        {
+            get => _tax ??= Rate;
+            set => _tax = null;
+        }
+    }
+
+    private sealed class Order : IJsonOnDeserialized
+    {
+        private readonly List<IComparable> _events = [];
+        private int _gross;
+
+        public Order(int id)
+        {
+            Id = id;
+            _events.Add("created");
+        }
+
+        private Order() { }
+
+        public int Id { get; private set; }
+
+        public int Gross
+        {
+            get => _gross;
+            set => _gross = 0;
+        }
+
+        public int CountEvents() => _events.Count;
+
+        public void OnDeserialized() => _gross = 2 * Id;
     }
 
     private sealed class Draft

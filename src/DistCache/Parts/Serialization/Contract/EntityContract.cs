@@ -30,13 +30,14 @@ internal sealed class EntityContract(JsonSerializerOptions plain, bool defersFai
 
         var create = _readable.FindConstructor(type, []);
         var (callback, mustBeWhole) = (type.OnDeserialized, !ReadableTypes.HasFittingConstructor(type));
-        var hasSetterWithCode = type.Properties.Any(HasSetterWithCode);
-        var runsCode = callback is not null || hasSetterWithCode;
+        var runsCode = callback is not null || type.Properties.Any(HasSetterWithCode);
         var setters = type.Properties.Select(property => ChooseSetter(type, property, create is not null, mustBeWhole)).ToList();
 
         // The contract changes what a setter sees if it defers a field, or if it chooses the constructor.
         var isReordered = setters.Exists(static one => one.Setter is { IsBehindCode: true }) || create is not null;
-        var repeats = hasSetterWithCode && (isReordered || (defersFailures && setters.Exists(static one => one.Field is not null)));
+        var repeats =
+            type.Properties.Any(static property => HasSetterWithCode(property) && !HasEmptySetter(property))
+            && (isReordered || (defersFailures && setters.Exists(static one => one.Field is not null)));
         var waits = repeats;
         foreach (var (index, (chosen, field)) in setters.Index())
         {
@@ -46,7 +47,12 @@ internal sealed class EntityContract(JsonSerializerOptions plain, bool defersFai
             }
 
             var property = type.Properties[index];
-            if (repeats && !property.IsExtensionData && (field is null || (defersFailures && HasSetterWithCode(property))))
+            if (
+                repeats
+                && !property.IsExtensionData
+                && !HasEmptySetter(property)
+                && (field is null || (defersFailures && HasSetterWithCode(property)))
+            )
             {
                 var getter = new GetterCheck(property, setter.ReadAs, backing: null, plain);
                 setter = setter with { Set = UnfinishedObjects.Repeatable(getter, setter.Set, defersFailures) };
@@ -73,7 +79,7 @@ internal sealed class EntityContract(JsonSerializerOptions plain, bool defersFai
         if (waits)
         {
             FieldInfo[] fields = [.. Members.FieldsOf(type.Type)];
-            var prefersPlain = !defersFailures && create is not null && !mustBeWhole;
+            var prefersPlain = !defersFailures && create is not null && !mustBeWhole && callback is null;
             type.OnDeserialized = owner => UnfinishedObjects.Finish(owner, callback, fields, mustBeWhole, prefersPlain);
         }
 
@@ -132,6 +138,10 @@ internal sealed class EntityContract(JsonSerializerOptions plain, bool defersFai
 
     private static bool HasSetterWithCode(JsonPropertyInfo property) =>
         property.AttributeProvider is PropertyInfo { SetMethod: { } set } && !set.IsDefined(typeof(CompilerGeneratedAttribute));
+
+    /// <summary>Some serializers need a setter for a computed property.</summary>
+    private static bool HasEmptySetter(JsonPropertyInfo property) =>
+        property.AttributeProvider is PropertyInfo { SetMethod: { IsAbstract: false } set } && MethodCode.IsEmpty(set);
 
     /// <summary>Whether System.Text.Json adds to the collection that the getter returns.</summary>
     private bool IsPopulated(JsonTypeInfo type, JsonPropertyInfo property) =>

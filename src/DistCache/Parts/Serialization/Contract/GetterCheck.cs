@@ -17,11 +17,8 @@ internal sealed class GetterCheck(JsonPropertyInfo property, Type readAs, FieldI
 {
     private readonly Func<object, object?> _get = property.Get!;
     private readonly bool _isCollection = Members.ElementOf(readAs) is not null;
-    private bool? _readsEnvironment;
 
-    /// <summary>Whether the getter may return another value for the same fields, as it does if it reads the clock or the culture.</summary>
-    public bool ReadsEnvironment =>
-        _readsEnvironment ??= property.AttributeProvider is PropertyInfo { GetMethod: { } get } && !MethodCode.IsSelfContained(get);
+    public OutsideInputs Inputs => field ??= OutsideInputs.Of((property.AttributeProvider as PropertyInfo)?.GetMethod);
 
     public static int? CountOf(object? collection) =>
         (collection as ICollection)?.Count ?? (collection as IEnumerable)?.Cast<object?>().Count();
@@ -31,7 +28,7 @@ internal sealed class GetterCheck(JsonPropertyInfo property, Type readAs, FieldI
     /// <summary>Whether the object lacks the value. If the getter reads the clock or the culture, only its field can show that.</summary>
     public bool Lacks(object owner, object? value) =>
         Shows(owner, value) != true
-        && (!ReadsEnvironment || (MemberSetter.FieldOf(property) is { } field && !Equals(field.GetValue(owner), value)));
+        && (!Inputs.HasAny || (MemberSetter.FieldOf(property) is { } field && !Equals(field.GetValue(owner), value)));
 
     /// <summary>Whether the getter returns the value; null if the getter throws.</summary>
     public bool? Shows(object owner, object? value)

@@ -91,13 +91,14 @@ internal sealed class GuardedMember(JsonPropertyInfo property, FieldInfo backing
 
         backing.SetValue(owner, before);
 
-        if (!Getter.ReadsEnvironment)
+        if (!Getter.Inputs.HasAny)
         {
             return false;
         }
 
-        // Another time or culture explains the difference, unless the getter would now pass off the unfilled field as its result.
-        if (Getter.Shows(owner, shownIfFilled) == true || Getter.Shows(owner, before) == false)
+        // Another time or culture explains the difference if the field plays no part. A clock also explains a result that keeps changing.
+        // Nothing excuses a getter that would now pass off the unfilled field as its result.
+        if (Getter.Shows(owner, shownIfFilled) == true || (Getter.Inputs.HasClock && Getter.Shows(owner, before) == false))
         {
             return true;
         }

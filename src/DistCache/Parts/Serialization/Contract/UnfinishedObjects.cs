@@ -82,24 +82,25 @@ internal static class UnfinishedObjects
 
         var unfilled = Save();
         var lost = FillFields(own);
-        if (!own.Exists(static one => one.Set is not null && one.IsMissing))
+        var filled = Save();
+        var isDropped = HasDroppedValue(own);
+        if (isDropped)
         {
-            return lost;
+            var expected = Snapshot(own);
+            var missing = expected.Count(static one => one.IsMissing);
+            Restore(unfilled);
+            var repeated = TryRepeat(own, out var stillLost) ? Save() : null;
+            if (repeated is not null && expected.Count(static one => one.IsMissing) < missing)
+            {
+                (filled, lost, isDropped) = (repeated, stillLost, HasDroppedValue(expected));
+            }
         }
 
-        var (filled, expected) = (Save(), Snapshot(own));
-        var missing = expected.Count(static one => one.IsMissing);
-        Restore(unfilled);
-        var isBetter = TryRepeat(own, out var stillLost) && expected.Count(static one => one.IsMissing) < missing;
-        if (!isBetter)
-        {
-            Restore(filled);
-        }
+        // The getters may have memoized a result before the object had its parent.
+        Restore(filled);
+        return prefersPlain && isDropped ? throw new NotSupportedException($"A setter of {owner.GetType()} has dropped its value.") : lost;
 
-        return prefersPlain && expected.Exists(static one => one.Set is not null && one.IsMissing)
-                ? throw new NotSupportedException($"A setter of {owner.GetType()} has dropped its value.")
-            : isBetter ? stillLost
-            : lost;
+        static bool HasDroppedValue(List<Waiting> values) => values.Exists(static one => one.Set is not null && one.IsMissing);
 
         object?[] Save() => Array.ConvertAll(fields, field => field.GetValue(owner));
 
