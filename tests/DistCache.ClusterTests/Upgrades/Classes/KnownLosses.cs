@@ -41,7 +41,7 @@ internal static partial class KnownLosses
             )
                 ? "an omitted value"
             : omitsMembers && Array.TrueForAll(paths, HoldsRefusedClass) ? OmittedMember
-            : isPlainUnchanged && Array.TrueForAll(paths, static path => path.SkipLast(1).Any(IsSkippedAndInitialized)) ? LossyInitializer
+            : isPlainUnchanged && Array.TrueForAll(paths, static path => path.Any(IsSkippedAndInitialized)) ? LossyInitializer
             : isUnconfirmed && Each(static member => MemberSource.HasSetterWithCode(member.Kind)) ? RejectedValue
             : null;
 
@@ -63,7 +63,8 @@ internal static partial class KnownLosses
         && one.Class.Classes.Any(static model => model.Construction == Construction.ParametersAndPrivate);
 
     private static bool IsSkippedAndInitialized(MemberModel member) =>
-        member.Kind is not (Automatic or Init or PublicField) && (member.Initial is not null || member.Kind is Lazy or Fallback);
+        member is { Nested: not null, Kind: not (Automatic or Init or PublicField) }
+        && (member.Initial is not null || member.Kind is Lazy or Fallback);
 
     private static bool OmitsValue(JsonChoice options, MemberModel member) =>
         (options is JsonChoice.OmitNulls or JsonChoice.OmitDefaults || member.Attribute.Contains("WhenWriting", StringComparison.Ordinal))
