@@ -74,7 +74,7 @@ internal sealed class GuardedMember(JsonPropertyInfo property, FieldInfo backing
         return true;
     }
 
-    /// <summary>Undoes <see cref="TryFill"/> if the getter still does not return the value. False if that shows that data is lost.</summary>
+    /// <summary>Undoes <see cref="TryFill"/> if the getter still does not return the value. False if data is lost.</summary>
     public bool KeepOrUndo(object owner, object? value, object? before)
     {
         // A getter that still throws may need the object's parent, which is not complete yet.
