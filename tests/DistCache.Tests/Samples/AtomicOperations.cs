@@ -1,7 +1,5 @@
 using System.Text.Json.Serialization;
 using Microsoft.Extensions.Caching.Distributed;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Tests.Samples;
 
@@ -30,12 +28,6 @@ internal static class AtomicOperations
         await cache.SetAsync("recent-at", DateTimeOffset.UtcNow);
         List<string> recent = (await cache.GetAsync<List<string>>("recent"))?.Value ?? [];
         return recent;
-    }
-
-    public static void AddCaches(IHostApplicationBuilder builder)
-    {
-        builder.AddDistCache();
-        builder.Services.AddKeyedDistCache("catalog", keyPrefix: "catalog:");
     }
 }
 

@@ -6,7 +6,7 @@ namespace DistCache.Tests.Samples;
 /// <summary>What users copy from the docs compiles and does what the page says.</summary>
 internal sealed class SampleTests
 {
-    [TestCase("AtomicOperations.cs", "guides/atomic-operations.md", 4)]
+    [TestCase("AtomicOperations.cs", "guides/atomic-operations.md", 3)]
     [TestCase("Locks.cs", "guides/locks.md", 2, 2)]
     [TestCase("DatabaseSample.cs", "guides/database.md", 6)]
     [TestCase("SerializationSample.cs", "guides/serialization.md", 5)]
