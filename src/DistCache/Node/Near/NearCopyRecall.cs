@@ -195,7 +195,7 @@ internal sealed class NearCopyRecall(
         var answers = Array.ConvertAll(others, member => TellAsync(member, request, isNeeded));
         var leasesEnded =
             request.Number == 0
-                ? Task.WhenAll(Task.Delay(_timeouts.LeaseAtPrimary, _time), RevokeUnresponsiveAsync(others, answers))
+                ? Task.WhenAll(_time.DelayUntilAsync(_time.After(_timeouts.LeaseAtPrimary)), RevokeUnresponsiveAsync(others, answers))
                 : WaitForLeaseEpochsAsync(others, answers);
         var ended = await Task.WhenAny(Task.WhenAll(answers), leasesEnded).ConfigureAwait(false);
         if (answers.Append(ended).FirstOrDefault(static task => task.Exception?.InnerException is OutOfMemoryException) is { } failed)
@@ -224,7 +224,7 @@ internal sealed class NearCopyRecall(
     private async Task WaitForLeaseEpochsAsync(Member[] members, Task<long>[] answers)
     {
         var startedAt = _time.GetTimestamp();
-        await Task.Delay(_timeouts.LeaseAtPrimary, _time).ConfigureAwait(false);
+        await _time.DelayUntilAsync(_time.After(startedAt, _timeouts.LeaseAtPrimary)).ConfigureAwait(false);
         var routing = _routingManager.Current;
         if (UnresponsiveHolders(members, answers).Max(member => Arbiters.Of(member.Record.Identity, routing).Min(HeardAt)) is { } last)
         {
