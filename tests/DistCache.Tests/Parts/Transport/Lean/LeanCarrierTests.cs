@@ -103,12 +103,12 @@ internal sealed class LeanCarrierTests(DataCarrier lean)
     [Test]
     public async Task Seed_ThatDoesNotListenYet_IsNoConnectionAndNoRejection(CancellationToken token)
     {
-        using var closed = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-        closed.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         await using var here = TestNode.Create("here", carrier: lean);
         var connections = 0;
         here.Transport.Connected += (_, _) => Interlocked.Increment(ref connections);
-        var address = new PeerAddress("127.0.0.1", ((IPEndPoint)closed.LocalEndPoint!).Port);
+
+        // No socket may hold the port: macOS does not refuse a connection to a socket that is bound and does not listen.
+        var address = new PeerAddress("127.0.0.1", FreePorts.Take());
 
         var reply = await here.Transport.SendAsync(address, new ExchangeRequest([]), TestNode.WaitTimeout, token);
 
