@@ -135,6 +135,9 @@ internal static class TlsHandshake
             CertificateChainPolicy = identity.Chain,
             EnabledSslProtocols = Allowed,
             AllowRenegotiation = false,
+
+            // This value also keeps the certificate private. On Windows, .NET 10 caches it as the credential of clients without a
+            // certificate (dotnet/runtime#132563), but only of those with the same protocols and the same value here.
             AllowTlsResume = false,
             RemoteCertificateValidationCallback = (_, certificate, chain, errors) =>
             {

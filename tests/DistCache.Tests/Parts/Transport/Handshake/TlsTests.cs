@@ -384,6 +384,9 @@ internal sealed class TlsTests(DataCarrier carrier) : CarrierTest(carrier)
                 ApplicationProtocols = [SslApplicationProtocol.Http2],
                 RemoteCertificateValidationCallback = (_, _, _, _) => true,
                 ClientCertificates = certificate is null ? null : [certificate],
+
+                // On Windows, a client without a certificate would send that of an earlier client with the same options, in any test.
+                AllowTlsResume = certificate is not null,
             }
         );
         return stream;
