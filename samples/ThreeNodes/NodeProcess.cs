@@ -48,8 +48,8 @@ internal sealed class NodeProcess : IAsyncDisposable
 
     public NodeState State { get; private set; }
 
-    /// <summary>The process exited without being killed.</summary>
-    public bool IsGone => State != NodeState.Killed && _process.HasExited;
+    /// <summary>The process was ready, and exited without being killed. <see cref="WaitUntilReadyAsync"/> reports a failed start.</summary>
+    public bool IsGone => State == NodeState.Up && _process.HasExited;
 
     /// <summary>Its latest report.</summary>
     public Progress Progress

@@ -50,11 +50,12 @@ internal sealed class Trio(Arguments arguments, Ledger ledger) : IAsyncDisposabl
     /// <summary>Restarts a killed node with the same name and port and an empty cache. It resumes its workload where it stopped.</summary>
     public async Task RestartAsync(int index, CancellationToken cancellationToken)
     {
+        var requests = _nodes[index].Progress.Requests;
         for (var attempt = 1; ; attempt++)
         {
             var former = _nodes[index];
             await former.DisposeAsync();
-            var life = former.Arguments with { Life = former.Arguments.Life + 1, FirstRequest = former.Progress.Requests };
+            var life = former.Arguments with { Life = former.Arguments.Life + 1, FirstRequest = requests };
             _nodes[index] = new NodeProcess(life, ledger);
             try
             {
@@ -63,7 +64,7 @@ internal sealed class Trio(Arguments arguments, Ledger ledger) : IAsyncDisposabl
             }
             catch (StoryException) when (attempt < StartAttempts)
             {
-                // Somebody else may have got the port for a moment.
+                // Another process may have had the port for a moment, or the machine is busy.
             }
         }
     }
