@@ -28,7 +28,8 @@ services:
     <<: *server
     command: [serve, --node-name, cache1]
     volumes: ["data1:/data"]
-    ports: ["127.0.0.1:6379:6379", "127.0.0.1:7680:7680"]
+    # Windows uses port 7680 itself. There, add HTTP_PORT=7681 to .env.
+    ports: ["127.0.0.1:6379:6379", "127.0.0.1:${HTTP_PORT:-7680}:7680"]
   cache2:
     <<: *server
     command: [serve, --node-name, cache2]

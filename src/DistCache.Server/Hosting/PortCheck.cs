@@ -40,6 +40,14 @@ internal static class PortCheck
             SocketError.AddressNotAvailable => "is not on this machine. Choose one of its addresses, or 0.0.0.0 for all,",
             _ => $"cannot be opened: {CommandException.ReasonOf(failure)}. Choose another address",
         };
-        return $"The {address.Port.Name} {address} {problem} with {address.Port.Flag} ({address.Port.Key}).";
+        var remedy = failure.SocketErrorCode is SocketError.AddressAlreadyInUse or SocketError.AccessDenied ? RemedyOnWindows(address) : "";
+        return $"The {address.Port.Name} {address} {problem} with {address.Port.Flag} ({address.Port.Key}).{remedy}";
     }
+
+    /// <summary>Also given on Linux, because WSL can share the ports of Windows.</summary>
+    private static string RemedyOnWindows(ListenAddress address) =>
+        address.Port == Port.Http && $"{address.FirstPort}" == Defaults.HttpPort
+            ? $" On Windows, the Delivery Optimization service has port {Defaults.HttpPort}. Set {Keys.VariableOf(Keys.HttpListen)}="
+                + "127.0.0.1:7681, which \"distcache status\" also reads."
+            : "";
 }

@@ -78,6 +78,7 @@ internal sealed class ServerBadInputTests : ServerTest
         other.Start();
         var result = await AssertFailsAsync($"serve {flag} {other.LocalEndpoint}", $"{other.LocalEndpoint} is in use.*{flag}");
         Assert.That(result.Output, Does.Not.Contain("has joined"));
+        Assert.That(result.Errors, Does.Not.Contain("Windows"));
     }
 
     [Test]

@@ -50,6 +50,22 @@ internal sealed class ServerToolTests : ServerTest
     }
 
     [Test]
+    public async Task Serve_WhoseDefaultHttpPortIsTaken_NamesARemedyThatWorks()
+    {
+        SwitchedNetwork.Require();
+        using var network = new SwitchedNetwork(1);
+        Command = [.. network.LauncherOf(0), .. BuiltCommand];
+        Variables.Clear();
+        await ServeAsync("--cluster other --listen 127.0.0.1:0 --redis 127.0.0.1:0");
+
+        var failure = await AssertFailsAsync("serve", "7680 is in use.*Windows.*DistCache__Http__Listen=");
+
+        Variables["DistCache__Http__Listen"] = Regex.Match(failure.Errors, @"DistCache__Http__Listen=([\d.]+:\d+)").Groups[1].Value;
+        await ServeAsync();
+        Assert.That(await RunAsync("status"), Does.Contain("127.0.0.1:7600"));
+    }
+
+    [Test]
     public async Task Help_OfEachCommand_ListsFlagsThatTheManualExplains(
         [Values("serve", "status", "check", "may-stop", "backup", "secret")] string command
     )
