@@ -14,6 +14,8 @@ internal sealed class ClonedLibrary : IDisposable
 
     public string Version => _version;
 
+    public string PackageFile => Path.Combine(Feed, $"DistCache.{_version}.nupkg");
+
     /// <summary>Below a folder "src" and with spaces, because the build must not depend on the folders above the clone.</summary>
     private string Root => Path.Combine(_folder.FullName, "src", "my projects", "DistCache");
 

@@ -168,6 +168,19 @@ internal sealed class PackageTests
         }
     }
 
+    [TestCase("README.md")]
+    [TestCase("docs/getting-started.md", Category = "Extended")]
+    [Platform("Linux")]
+    public async Task Dockerfile_OfTheManual_PublishesTheProjectOfThePage(string page)
+    {
+        using var build = new ImageBuild();
+        await build.CreateProjectAsync(page, _library.PackageFile, _library.Version);
+
+        await build.RunFirstStageAsync();
+
+        Assert.That(build.ListPublishedFiles(), Does.Contain("shop.dll").And.Contain("DistCache.dll"));
+    }
+
     /// <summary>The application gets the core only as a dependency of the other packages.</summary>
     private async Task<string> BuildApplicationAsync()
     {
