@@ -114,6 +114,9 @@ public sealed class DistCacheOptions
     // The node is strict, and runs neither in a test nor in the Development environment.
     internal bool IsDeployed { get; set; }
 
+    // A test runs the application, and the node has a port.
+    internal bool ListensInTest { get; set; }
+
     // The application has a HybridCache, whose objects need a part of the memory budget.
     internal bool HasHybridCache { get; set; }
 

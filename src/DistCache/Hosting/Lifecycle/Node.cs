@@ -39,6 +39,7 @@ internal sealed class Node : IPeerHandler
     private readonly TlsCredentials? _certificates;
     private readonly ReleaseGate _releases;
     private readonly SeedHashes _seedHashes;
+    private readonly OtherProcessWatch _otherProcesses;
     private readonly string? _folderPattern;
     private volatile string? _folder;
     private volatile string? _tierFolder;
@@ -118,6 +119,7 @@ internal sealed class Node : IPeerHandler
         History = new NodeHistory(Engine.Memory.ReadFigures, time, historyTimers, EntryStore.SweepInterval);
         Loopback = new LoopbackWatch(Engine.Context, Options);
         Zones = new ZoneWatch(Engine.Context);
+        _otherProcesses = new OtherProcessWatch(Options, Logger);
 
         // The name is the tag of each gauge, and a node that is named after its address has no name until its port is open.
         var isNamed = !HasPort || Options.Cluster.NodeName is not null;
@@ -229,6 +231,7 @@ internal sealed class Node : IPeerHandler
                 .CreateAsync(Options, bound, _transport, _time, Logger, cancellationToken)
                 .ConfigureAwait(false);
             await PrepareFoldersAsync(membership, bound.Port, cancellationToken).ConfigureAwait(false);
+            _otherProcesses.Start(membership);
             return membership;
         }
     }
@@ -265,6 +268,7 @@ internal sealed class Node : IPeerHandler
         Imbalance.Stop();
         Admission?.Stop();
         await Engine.Lifecycle.StopAsync(limit).ConfigureAwait(false);
+        _otherProcesses.Stop();
         await _transport.DisposeAsync().ConfigureAwait(false);
     }
 

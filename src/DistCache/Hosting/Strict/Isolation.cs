@@ -12,7 +12,7 @@ namespace DistCache.Hosting;
 /// <summary>
 /// Keeps tests and developers away from the cluster, the directories and the certificates that a shared <c>appsettings.json</c> names. A
 /// strict node that would reach beyond this machine becomes a standalone node there. A cluster on loopback addresses runs as it is
-/// configured.
+/// configured, and <see cref="OtherProcessWatch"/> warns if a test's node meets another process there.
 /// </summary>
 /// <param name="registrations">Shows which web server the application has.</param>
 /// <param name="services">The application's services.</param>
@@ -50,11 +50,16 @@ internal sealed class Isolation(IServiceCollection registrations, IServiceProvid
 
     public void PostConfigure(string? name, DistCacheOptions options)
     {
-        if (!options.Strict)
+        if (options.Strict)
         {
-            return;
+            Isolate(options);
         }
 
+        options.ListensInTest = options.Cluster.Listen is not null && IsTest();
+    }
+
+    private void Isolate(DistCacheOptions options)
+    {
         var (cluster, isTest, isDevelopment) = (
             options.Cluster,
             IsTest(),

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Diagnostics;
 
-// The events from 130 to 135, and 138: strict nodes without a cluster, and readiness.
+// The events from 130 to 135, 138 and 139: strict nodes without a cluster, tests, and readiness.
 internal static partial class Log
 {
     [LoggerMessage(
@@ -42,6 +42,15 @@ internal static partial class Log
 
     [LoggerMessage(138, LogLevel.Warning, "This instance shares no entries, locks or rate limits with others. {Reason}")]
     public static partial void ListensOnOtherFamily(ILogger logger, string reason);
+
+    [LoggerMessage(
+        139,
+        LogLevel.Warning,
+        "A test runs this node, but the member at {Address} of the cluster \"{Cluster}\" is another process. The test reads and changes "
+            + "that process's entries. Move Cluster.Listen and Cluster.Seeds from the appsettings files to launchSettings.json, which "
+            + "tests do not read. Or set Cluster.Listen to an empty string in the test, or use DistCache.Testing."
+    )]
+    public static partial void TestMetOtherProcess(ILogger logger, string address, string cluster);
 
     [LoggerMessage(
         144,
