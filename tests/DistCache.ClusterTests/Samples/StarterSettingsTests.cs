@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json.Nodes;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
@@ -22,5 +23,31 @@ internal sealed class StarterSettingsTests
         Assert.That(options.Strict, Is.True);
         Assert.That(options.Memory.SizeLimit, Is.EqualTo(512 << 20));
         Assert.That(options.Cluster.Seeds, Has.Count.EqualTo(2));
+    }
+
+    /// <summary>A WebApplicationFactory would join the running instances if appsettings.json had their ports.</summary>
+    [Test]
+    public void Settings_WithoutTheLaunchProfile_OpenNoPort() => Assert.That(ReadOptionsOfTheTutorial([]).Cluster.Listen, Is.Null);
+
+    [Test]
+    public void Settings_WithTheLaunchProfile_FormAClusterOnLoopback()
+    {
+        var profiles = JsonNode.Parse($"{{{StarterSample.BlockOf("json", "commandName")}}}")!;
+        var variables = profiles["cluster"]!["environmentVariables"]!.AsObject();
+
+        var options = ReadOptionsOfTheTutorial(variables.ToDictionary(pair => pair.Key.Replace("__", ":"), pair => (string?)pair.Value));
+
+        Assert.That(options.Cluster.Listen, Does.StartWith("127.0.0.1:"));
+        Assert.That(options.Cluster.Seeds, Is.EqualTo([options.Cluster.Listen]));
+    }
+
+    private static DistCacheOptions ReadOptionsOfTheTutorial(Dictionary<string, string?> variables)
+    {
+        using var json = new MemoryStream(Encoding.UTF8.GetBytes($"{{{StarterSample.BlockOf("json", "\"DistCache\"")}}}"));
+        using var services = new ServiceCollection()
+            .AddDistCache(new ConfigurationBuilder().AddJsonStream(json).AddInMemoryCollection(variables).Build().GetSection("DistCache"))
+            .Configure<DistCacheOptions>(static options => options.Secret = DistCacheSecrets.Create())
+            .BuildServiceProvider();
+        return services.GetRequiredService<IOptions<DistCacheOptions>>().Value;
     }
 }
