@@ -103,6 +103,7 @@ function drawFigures(rooms) {
   const now = points.at(-1), last = recent(10_000), seconds = sum(last, point => point.seconds), times = addTimes(last);
   at('rate').textContent = number(seconds ? add(last).operations / seconds : null);
   at('failures').textContent = number(seconds ? sum(last, point => point.failures) / seconds : null);
+  at('failures-label').classList.toggle('failed', last.some(point => point.failures));
   drawRatios(last);
   at('median').textContent = duration(quantile(times, .5));
   at('slow').textContent = duration(quantile(times, .99));
