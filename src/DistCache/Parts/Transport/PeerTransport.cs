@@ -116,6 +116,12 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         ConnectionsTo(to)[(int)call.Request.Channel].Send(call);
     }
 
+    /// <summary>
+    /// The first step of <see cref="DisposeAsync"/>. Each served stream ends with the status Unavailable. A stopping Kestrel can close the
+    /// connection just before it writes that status, which the client takes to mean the same.
+    /// </summary>
+    public Task EndStreamsAsync() => _context.Closing.CancelAsync();
+
     /// <summary>Ends all connections and closes the port, in bounded time. Everything that waits for a reply gets a fault.</summary>
     public async ValueTask DisposeAsync()
     {
@@ -124,7 +130,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
             return;
         }
 
-        await _context.Closing.CancelAsync().ConfigureAwait(false);
+        await EndStreamsAsync().ConfigureAwait(false);
         if (_context.Http.IsValueCreated)
         {
             _context.Http.Value.Dispose();

@@ -68,6 +68,9 @@ internal sealed class DerivedTlsTests(DataCarrier carrier) : SecurityTest(carrie
                         ClientCertificateContext = certificate is null
                             ? null
                             : SslStreamCertificateContext.Create(certificate, null, offline: true),
+
+                        // On Windows, a client without a certificate would send that of an earlier client with the same options.
+                        AllowTlsResume = certificate is not null,
                     }
                 );
                 await stream.WriteAsync("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\u0004\0\0\0\0\0"u8.ToArray());
@@ -158,10 +161,9 @@ internal sealed class DerivedTlsTests(DataCarrier carrier) : SecurityTest(carrie
         using var stream = new RawStream(there.Address, RawStream.Frame(RawStream.Hello(hasSecret: true)));
         Assert.That(await stream.ReadAsync(), Is.Not.Null);
 
-        var stopping = there.DisposeAsync();
+        await there.Transport.EndStreamsAsync();
 
-        Assert.That((await stream.ReadStatusAsync()).Message, Is.EqualTo("The node is closing."));
-        await stopping;
+        Assert.That(await stream.ReadStatusAsync(), Is.EqualTo((Released.GrpcStatus.Unavailable, "The node is closing.")));
     }
 
     [Test]
