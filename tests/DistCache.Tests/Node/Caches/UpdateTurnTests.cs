@@ -66,22 +66,24 @@ internal sealed class UpdateTurnTests
         }
     }
 
+    /// <summary>A primary that answers pings gets 5 s, so the first update has lost its turn by the time that it fails.</summary>
     [Test]
-    public async Task Updates_WhoseFirstGetsNoAnswer_DoNotWaitForEachOthersTimeOuts(CancellationToken token)
+    public async Task Updates_WhoseFirstGetsNoAnswer_DoNotWaitForEachOthersTimeOuts()
     {
         using var cluster = new InMemoryCluster("a", "b");
         var key = System.Text.Encoding.UTF8.GetString(InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[1]));
         var cache = new InMemoryApplication(cluster.Nodes[0]).Items;
-        var sent = 0;
-        cluster.Hold = (_, _, request) =>
-            request is AtomicRequest && Interlocked.Increment(ref sent) > 0 ? Task.Delay(Timeout.Infinite, token) : null;
+        var (sent, never) = (0, new TaskCompletionSource());
+        cluster.Hold = (_, _, request) => request is AtomicRequest && Interlocked.Increment(ref sent) > 0 ? never.Task : null;
         var updates = Enumerable.Range(0, 20).Select(_ => cache.UpdateAsync<int>(key, static sum => sum + 1).AsTask()).ToArray();
         await Wait.UntilAsync(() => Volatile.Read(ref sent) == 1);
 
-        cluster.Time.Advance(cluster.Options.Timeout);
+        cluster.Time.Advance(cluster.Options.Timeouts.SlowPeerWait + cluster.Options.Timeout);
 
-        await Wait.UntilAsync(() => updates.Count(static update => update.IsCompleted) + Volatile.Read(ref sent) > updates.Length);
+        // The clock stands still from here on, so no further update gets a turn because another has stalled.
+        await Wait.UntilAsync(() => updates[0].IsCompleted);
         Assert.That(updates[0].Exception?.InnerException, Is.InstanceOf<DistCacheUnavailableException>());
+        await Wait.UntilAsync(() => Volatile.Read(ref sent) >= updates.Length);
     }
 
     [Test]

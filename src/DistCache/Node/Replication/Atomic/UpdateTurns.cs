@@ -46,7 +46,8 @@ internal sealed class UpdateTurns(TimeProvider time, Timeouts timeouts)
     /// <summary>Takes an update out of its queue.</summary>
     /// <param name="turn">The update's turn.</param>
     /// <param name="isClusterDown">
-    /// The cluster did not answer this update. All waiting updates then begin at once, so that their timeouts do not add up.
+    /// The cluster did not answer this update. All waiting updates then begin at once, so that their timeouts do not add up. That includes
+    /// an update that has lost its turn, because the wait for a slow server can exceed <see cref="MaximumAttemptTime"/>.
     /// </param>
     public void End(Turn turn, bool isClusterDown)
     {
@@ -54,12 +55,15 @@ internal sealed class UpdateTurns(TimeProvider time, Timeouts timeouts)
         lock (_lock)
         {
             var line = turn.Line;
-            if (turn.IsDismissed)
+            if (!turn.IsDismissed)
+            {
+                line.Turns.Remove(turn.Place);
+            }
+            else if (!isClusterDown || line.Turns.Count == 0)
             {
                 return;
             }
 
-            line.Turns.Remove(turn.Place);
             if (isClusterDown)
             {
                 next = [.. line.Turns];
