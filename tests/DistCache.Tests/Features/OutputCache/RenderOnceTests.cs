@@ -219,6 +219,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         await MarkAsync(TimeSpan.FromMinutes(2));
 
         _ = GetAsync(1, token);
+        await PauseOf(1).ReachedAsync(token);
 
         await Wait.UntilAsync(() => ClaimEntry()?.Remaining > Render.NoteLifetime.TotalMilliseconds / 2);
     }

@@ -63,9 +63,11 @@ internal sealed class ClusterSingletonTests
         await first.StartAsync(token);
         Assert.That(Read().Select(static node => node.Value), Is.EqualTo([0]));
 
+        // Two new servers would refuse the lock for 30 s.
         using var second = NodeRegistration.BuildHost(first.Services.Address(), configure: NeedTwoMembers, add: AddService);
-        await second.StartAsync(token);
-        await Wait.UntilAsync(() => !_journal.Runs.IsEmpty);
+        using var third = NodeRegistration.BuildHost(first.Services.Address(), configure: NeedTwoMembers, add: AddService);
+        await Task.WhenAll(second.StartAsync(token), third.StartAsync(token));
+        await Wait.UntilAsync(() => !_journal.Runs.IsEmpty && first.Services.View().Members.Count == 3);
 
         var names = first.Services.View().Members.Select(static member => member.NodeName);
         Assert.That(Read(), Is.EquivalentTo(names.Select(name => (name, name == _journal.Runs.Single().Node ? 1L : 0L))));

@@ -13,7 +13,8 @@ internal sealed class PagePoolTests
         let geometry = new PageGeometry((long)mebibytes << 20)
         where geometry.PageBytes >= 2 * geometry.GranuleBytes
         from isLarge in (bool[])[false, true]
-        select new TestCaseData(mebibytes, isLarge);
+        let test = new TestCaseData(mebibytes, isLarge)
+        select mebibytes < 1024 ? test : test.SetCategory("Slow");
 
     /// <summary>
     /// Large entries that leave much of each page uncommitted need most of the addresses, and small ones need them back. The budgets: around
