@@ -1,7 +1,5 @@
 namespace DistCache.Tests.Architecture;
 
-[Category("Slow")]
-[Category("Untimed")]
 internal sealed class LayeringTests
 {
     /// <summary>A small library, to which each case adds one file.</summary>
