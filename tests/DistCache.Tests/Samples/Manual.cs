@@ -23,6 +23,7 @@ internal static class Manual
             )
             .Select(static file => Path.GetRelativePath(RepositoryRoot.Folder, file).Replace('\\', '/'))
             .Append("README.md")
+            .Append("samples/README.md")
             .Append(".github/SECURITY.md")
             .Order(StringComparer.Ordinal),
     ];

@@ -131,8 +131,9 @@ public sealed class ClusterOptions
     public TimeSpan? ReadinessWait { get; set; }
 
     /// <summary>
-    /// Whether the startup probe also passes on the first node of a cluster: when for 30 s the seeds have listed this node and other
-    /// addresses, and those have only ever refused connections. A changed port or a rejecting firewall looks the same. Default: false.
+    /// Whether the startup probe also passes on the first node of a cluster. A node counts as the first if the seeds list it and other
+    /// addresses, and all the other addresses refuse connections for 30 s. A changed port or a rejecting firewall looks the same.
+    /// Default: false.
     /// </summary>
     /// <remarks>A connection attempt that times out or finds no route in the node's first 10 s only restarts the 30 s.</remarks>
     public bool AllowFirstNode { get; set; }
@@ -183,8 +184,8 @@ public sealed class ClusterOptions
     public TimeSpan JoinTimeout { get; set; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// The drain timeout at shutdown, from 0 to 10 minutes. If unset, it limits only the time without progress. Setting it, even to 10 s,
-    /// limits the whole drain, which can lose entries that have no other copy. <c>HostOptions.ShutdownTimeout</c> always applies too.
+    /// The handoff timeout at shutdown, from 0 to 10 minutes. If unset, it limits only the time without progress. Setting it, even to 10 s,
+    /// limits the whole handoff, which can lose entries that have no other copy. <c>HostOptions.ShutdownTimeout</c> always applies too.
     /// Default: 10 s.
     /// </summary>
     /// <remarks>

@@ -101,7 +101,7 @@ internal static partial class Log
     [LoggerMessage(
         EventId = 696,
         Message = "{Problem} Otherwise, recovery from a lost majority requires \"distcache forget\": see "
-            + "docs/operating/troubleshooting.md#lost-node."
+            + "docs/operating/troubleshooting.md#lost-majority."
     )]
     public static partial void LocksWillNotRecover(ILogger logger, LogLevel level, string problem);
 
