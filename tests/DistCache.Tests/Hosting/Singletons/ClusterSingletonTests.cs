@@ -67,7 +67,7 @@ internal sealed class ClusterSingletonTests
         using var second = NodeRegistration.BuildHost(first.Services.Address(), configure: NeedTwoMembers, add: AddService);
         using var third = NodeRegistration.BuildHost(first.Services.Address(), configure: NeedTwoMembers, add: AddService);
         await Task.WhenAll(second.StartAsync(token), third.StartAsync(token));
-        await Wait.UntilAsync(() => !_journal.Runs.IsEmpty && first.Services.View().Members.Count == 3);
+        await Wait.UntilAsync(() => !_journal.Runs.IsEmpty && first.Services.View().Members.Length == 3);
 
         var names = first.Services.View().Members.Select(static member => member.NodeName);
         Assert.That(Read(), Is.EquivalentTo(names.Select(name => (name, name == _journal.Runs.Single().Node ? 1L : 0L))));

@@ -155,7 +155,28 @@ internal sealed class DerivedTlsTests(DataCarrier carrier) : SecurityTest(carrie
     }
 
     [Test]
-    public async Task Node_ThatStopsWhileItWaitsForAProof_SaysThatItIsUnavailable()
+    public async Task Node_ThatStopsWhileItWaitsForAProof_EndsTheStreamWithoutARejection()
+    {
+        await using var there = await StartAsync(Clear);
+        using var stream = new RawStream(there.Address, RawStream.Frame(RawStream.Hello(hasSecret: true)));
+        Assert.That(await stream.ReadAsync(), Is.Not.Null);
+
+        var stopping = there.DisposeAsync();
+
+        try
+        {
+            Assert.That((await stream.ReadStatusAsync()).Message, Is.EqualTo("The node is closing."));
+        }
+        catch (HttpProtocolException closed) when (closed.ErrorCode == 0)
+        {
+            // Kestrel counts a stream as ended before it writes the status, so its GOAWAY can come first. Neither end is a rejection.
+        }
+
+        await stopping;
+    }
+
+    [Test]
+    public async Task Node_ThatEndsItsStreamsWhileItWaitsForAProof_SaysThatItIsUnavailable()
     {
         await using var there = await StartAsync(Clear);
         using var stream = new RawStream(there.Address, RawStream.Frame(RawStream.Hello(hasSecret: true)));
