@@ -46,8 +46,8 @@ internal sealed class UpdateTurns(TimeProvider time, Timeouts timeouts)
     /// <summary>Takes an update out of its queue.</summary>
     /// <param name="turn">The update's turn.</param>
     /// <param name="isClusterDown">
-    /// The cluster did not answer this update. All waiting updates then begin at once, so that their timeouts do not add up. That includes
-    /// an update that has lost its turn, because the wait for a slow server can exceed <see cref="MaximumAttemptTime"/>.
+    /// The cluster did not answer this update. All waiting updates then begin at once, so that their timeouts do not add up. They also do
+    /// if this update has already lost its turn, because its wait for a slow server can exceed <see cref="MaximumAttemptTime"/>.
     /// </param>
     public void End(Turn turn, bool isClusterDown)
     {
