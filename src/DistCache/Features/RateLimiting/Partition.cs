@@ -34,10 +34,16 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
     private readonly Lock _lock = new();
 
     /// <summary>The callers that wait for the next request; null while no request is in flight.</summary>
-    private List<Waiter>? _waiting;
+    private Queue<Waiter>? _waiting;
 
     /// <summary>The most that the cluster's bucket can hold, judged by the leader's last answer.</summary>
     private Bucket _known;
+
+    /// <summary>
+    /// Like <see cref="_known"/>, but below zero after the limit was lowered. It only lengthens <c>RetryAfter</c>. This node keeps asking,
+    /// because a debt ends early if the bucket is lost or gets a higher rate.
+    /// </summary>
+    private Bucket _withDebt;
 
     /// <summary>This node's share of the limit, for calls that the cluster does not decide.</summary>
     private Bucket _share;
@@ -99,7 +105,7 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
                 asking = _waiting is null ? new GuardedJob(AskAsync) : null;
                 var waiting = _waiting ?? [];
                 waiter = new Waiter(count);
-                waiting.Add(waiter);
+                waiting.Enqueue(waiter);
                 _waiting = waiting;
             }
         }
@@ -176,7 +182,9 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
         }
 
         var amount = _known.AmountAt(now, id.Rate, id.Burst);
-        return PermitRequest.TryTake(ref amount, count) ? null : Refuse(count, amount, id.Rate);
+        return PermitRequest.TryTake(ref amount, count)
+            ? null
+            : Refuse(count, Math.Min(amount, _withDebt.AmountAt(now, id.Rate, id.Burst)), id.Rate);
     }
 
     private static PermitLease Refuse(int count, long amount, PermitRate rate) =>
@@ -255,8 +263,7 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
         var members = source.RecentMembers;
         lock (_lock)
         {
-            _waiting!.RemoveAll(static waiter => waiter.Task.IsCompleted);
-            var asking = _waiting[..Math.Min(_waiting.Count, PermitRequest.MaximumCounts)];
+            List<Waiter> asking = [.. _waiting!.Where(static waiter => !waiter.Task.IsCompleted).Take(PermitRequest.MaximumCounts)];
 
             var batch = 0L;
             if (_recentCalls >= BusyCalls)
@@ -269,7 +276,8 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
             var request = new PermitRequest(id.ToEntryKey(), id.LabelledRate, id.Burst, counts, (int)batch, 0);
 
             // The callers leave the list last, so that the next run still finds them if an allocation has failed.
-            _waiting.RemoveRange(0, asking.Count);
+            while (asking.Count > 0 && _waiting!.Dequeue() != asking[^1]) { }
+
             return (asking, request);
         }
     }
@@ -296,14 +304,27 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
                 }
             }
 
-            List<Waiter>? undecided = null;
-            foreach (var waiter in _waiting!)
+            // While permits are left, most later callers need a request. Checking a long queue after each answer would be quadratic.
+            if (_waiting!.Count > PermitRequest.MaximumCounts && FindRefusalLocked(_waiting.Peek().Count, now) is null && asking.Count > 0)
+            {
+                return true;
+            }
+
+            Queue<Waiter>? undecided = null;
+            foreach (var waiter in _waiting)
             {
                 if (!waiter.Task.IsCompleted)
                 {
                     var decision = TryDecideLocked(waiter.Count, now);
                     waiter.Decision = decision.GetValueOrDefault();
-                    (decision is null ? undecided ??= [] : asking).Add(waiter);
+                    if (decision is null)
+                    {
+                        (undecided ??= []).Enqueue(waiter);
+                    }
+                    else
+                    {
+                        asking.Add(waiter);
+                    }
                 }
             }
 
@@ -326,7 +347,7 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
             _batchAt = now;
         }
 
-        _known = new Bucket(amount, now);
+        (_known, _withDebt) = (new Bucket(Math.Max(amount, 0), now), new Bucket(amount, now));
     }
 
     private PermitLease TakeFromShareLocked(int count, int members, long now)
@@ -354,7 +375,7 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
             return Refuse(count, amount, rate);
         }
 
-        _share = new Bucket(amount, now);
+        (_share, _withDebt) = (new Bucket(amount, now), default);
         if (_isForgotten)
         {
             KeepShareLocked(members, now);

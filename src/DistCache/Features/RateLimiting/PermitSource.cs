@@ -87,7 +87,7 @@ internal sealed class PermitSource : IDisposable
         {
             case AtomicOutcome.Changed or AtomicOutcome.NotExpected:
                 ForgetFormerMembers();
-                return Math.Clamp(reply.Number, 0, request.Burst * PermitRate.Unit);
+                return Math.Clamp(reply.Number, -request.Rate.AmountIn(DateTime.MaxValue.Ticks), request.Burst * PermitRate.Unit);
             case AtomicOutcome.NotUpgraded:
                 WarnOfRelease(_entries.FindMemberWithout(PeerFeatures.RateLimits)?.Name ?? primary);
                 return null;

@@ -157,6 +157,27 @@ internal sealed class RateLimiterTests
         Assert.That(await nodes.CountAcquiredAsync(low, "ann", 5), Is.EqualTo(2));
     }
 
+    /// <summary>The debt of 2,940 permits shrinks at the higher of both rates.</summary>
+    [TestCase(1, 1_765)]
+    [TestCase(24, 2_941)]
+    public async Task RetryAfter_OfALoweredLimit_IncludesTheDebt(int hours, int seconds)
+    {
+        using var nodes = new LimitedCluster();
+        var small = new DistCacheRateLimit("api", 60, 60 * Second);
+        await nodes[0].AcquireAsync(new DistCacheRateLimit("api", 6_000, TimeSpan.FromHours(hours)), "ann", 3_000);
+        var wait = TimeSpan.Zero;
+        foreach (var (node, passed) in new[] { (0, 0), (0, 0), (1, 10), (2, seconds - 12) })
+        {
+            nodes.Time.Skew(passed * Second);
+            seconds -= passed;
+            wait = LimitedCluster.RetryAfterOf(await nodes[node].AcquireAsync(small, "ann"))!.Value;
+            Assert.That(wait, Is.EqualTo(seconds * Second).Within(1).Milliseconds);
+        }
+
+        nodes.Time.Skew(wait);
+        Assert.That((await nodes[2].AcquireAsync(small, "ann")).IsAcquired, Is.True);
+    }
+
     [Test]
     public async Task WallClock_SetBack_DoesNotBlockUntilItHasCaughtUp()
     {

@@ -27,10 +27,12 @@ internal static class PermitFunction
         long now
     )
     {
-        var (missing, mustRewrite) = Read(held, request.Rate, now);
+        var (missing, storedRate, mustRewrite) = Read(held, request.Rate, now);
 
         // After the burst was lowered, more can be missing than the bucket holds. That debt stays, and shrinks at the stored rate.
         var before = Math.Max(0, (request.Burst * PermitRate.Unit) - missing);
+        var debtMilliseconds = (mustRewrite ? request.Rate : storedRate).MillisecondsFor(missing - (request.Burst * PermitRate.Unit));
+        var answer = before - request.Rate.AmountIn(long.CreateSaturating((Int128)debtMilliseconds * TimeSpan.TicksPerMillisecond));
         var amount = before;
         for (var i = 0; i < request.Counts.Count; i++)
         {
@@ -40,7 +42,7 @@ internal static class PermitFunction
         request.TakeBatch(ref amount);
         if (amount == before && !mustRewrite)
         {
-            return (held, AtomicOutcome.NotExpected, before);
+            return (held, AtomicOutcome.NotExpected, answer);
         }
 
         missing += before - amount;
@@ -49,19 +51,19 @@ internal static class PermitFunction
         BinaryPrimitives.WriteInt32LittleEndian(value.AsSpan(PermitsAt), request.Rate.Permits);
         BinaryPrimitives.WriteInt64LittleEndian(value.AsSpan(PeriodAt), request.Rate.PeriodTicks);
         var fullAt = new Expiration(now + request.Rate.MillisecondsFor(missing), 0);
-        return (new AtomicState(version, Exists: true, fullAt, value), AtomicOutcome.Changed, before);
+        return (new AtomicState(version, Exists: true, fullAt, value), AtomicOutcome.Changed, answer);
     }
 
     /// <summary>
     /// Returns the amount that is missing now, and whether even a rejection must write the entry. It must if the request has a higher rate,
     /// or if the wall clock was set back: the bucket would otherwise refill too slowly, or not until the clock has caught up.
     /// </summary>
-    private static (long Missing, bool MustRewrite) Read(in AtomicState held, PermitRate requested, long now)
+    private static (long Missing, PermitRate Rate, bool MustRewrite) Read(in AtomicState held, PermitRate requested, long now)
     {
         var value = held.Value.Span;
         if (!held.Exists || value.Length != ValueBytes)
         {
-            return (0, false);
+            return (0, requested, false);
         }
 
         var written = BinaryPrimitives.ReadInt64LittleEndian(value);
@@ -71,11 +73,11 @@ internal static class PermitFunction
         );
         if (written is <= 0 or > int.MaxValue * PermitRate.Unit || rate.Permits <= 0 || rate.PeriodTicks <= 0)
         {
-            return (0, false);
+            return (0, requested, false);
         }
 
         var elapsed = (Int128)rate.MillisecondsFor(written) - held.Expiration.AbsoluteAt + now;
         var missing = Math.Max(0, written - rate.AmountIn(long.CreateSaturating(elapsed * TimeSpan.TicksPerMillisecond)));
-        return (missing, missing > 0 && (elapsed < 0 || requested.IsFasterThan(rate)));
+        return (missing, rate, missing > 0 && (elapsed < 0 || requested.IsFasterThan(rate)));
     }
 }
