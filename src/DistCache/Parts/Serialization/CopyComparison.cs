@@ -21,6 +21,9 @@ namespace DistCache.Serialization;
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "The same.")]
 internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQueries = true, bool onlyData = false)
 {
+    /// <summary>Trying this many clones of a set's element costs less than hashing them.</summary>
+    private const int FewElements = 8;
+
     /// <summary>The pairs that are still to be compared. Recursion would overflow the call stack on a long chain of objects.</summary>
     private readonly Stack<Step> _open = new();
 
@@ -127,7 +130,7 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         var type = TypeOf(original);
         foreach (var field in type == TypeOf(copy) || (onlyData && original is not IEnumerator) ? ComparedField.Of(type) : [])
         {
-            if (field.IsAmong(mayBeLost) || (onlyData && field.IsDispensable))
+            if (IsIgnored(field))
             {
                 continue;
             }
@@ -146,18 +149,19 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         return null;
     }
 
-    private bool IsBackReference(object? original)
-    {
-        var step = _current!.Parent;
-        while (step is not null && step.Original != original)
-        {
-            step = step.Parent;
-        }
+    private bool IsIgnored(ComparedField field) => field.IsAmong(mayBeLost) || (onlyData && field.IsDispensable);
 
-        return step is not null;
+    private bool IsBackReference(object? original) => PathTo(_current!.Parent).Any(step => step.Original == original);
+
+    private static IEnumerable<Step> PathTo(Step? step)
+    {
+        for (; step is not null; step = step.Parent)
+        {
+            yield return step;
+        }
     }
 
-    private static bool IsQuery(object sequence) => sequence is IQueryable or IEnumerator || sequence.GetType().Namespace == "System.Linq";
+    public static bool IsQuery(object sequence) => sequence is IQueryable or IEnumerator || sequence.GetType().Namespace == "System.Linq";
 
     /// <summary>Compares simple values. Returns null for objects that must be compared by their fields or elements.</summary>
     private static bool? AreEqualValues(object original, object copy) =>
@@ -177,7 +181,7 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
     /// Whether the type's own <c>Equals</c> can be trusted. Tuples and other generic types are excluded, because they call the
     /// <c>Equals</c> of their contents.
     /// </summary>
-    private static bool HasValueEquality(Type type) =>
+    public static bool HasValueEquality(Type type) =>
         type.IsPrimitive
         || (
             Members.IsOfFramework(type)
@@ -185,14 +189,14 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
             && type.GetMethod(nameof(Equals), [typeof(object)])?.DeclaringType != typeof(object)
         );
 
-    private static object Unwrap(object value) =>
+    public static object Unwrap(object value) =>
         value is JsonDocument document ? document.RootElement
         : Members.IsMadeOf(value.GetType(), typeof(ReadOnlyMemory<>)) || Members.IsMadeOf(value.GetType(), typeof(Memory<>))
             ? value.GetType().GetMethod(nameof(Memory<>.ToArray))?.Invoke(value, null) ?? value
         : value;
 
     /// <summary>A proxy for lazy loading counts as the entity from which it derives.</summary>
-    private static Type TypeOf(object value) =>
+    public static Type TypeOf(object value) =>
         value.GetType() is { Namespace: "Castle.Proxies", BaseType: { } entity } ? entity : value.GetType();
 
     private bool HaveEqualElements(IEnumerable original, IEnumerable copy, string member)
@@ -244,8 +248,8 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         );
 
     /// <summary>
-    /// Orders the cloned elements like the originals. An original is matched with the clone that it equals, or else with the first clone
-    /// that has the same contents.
+    /// Orders the cloned elements like the originals. An original is matched with the clone that it equals, or else with a clone that
+    /// has the same contents. The first original without a match proves a loss, so the search ends there.
     /// </summary>
     private List<object?> InOrderOf(List<object?> originals, List<object?> copies)
     {
@@ -255,26 +259,46 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
             return copies;
         }
 
-        return originals.ConvertAll(original =>
+        var hash = new ContentHash(IsIgnored, PathTo(_current).SelectMany(static step => new[] { step.Original!, step.Copy! }));
+        Dictionary<int, LinkedList<object?>>? byHash = null;
+        List<object?> ordered = [];
+        foreach (var original in originals)
         {
-            var match = rest.TryGetValue(original, out var equal)
-                ? equal
-                : rest.FirstOrDefault(
-                    copy =>
-                        CanNest()
-                        && new CopyComparison(mayBeLost, runsQueries, onlyData) { _current = _current }.FindLoss(original, copy, "")
-                            is null,
-                    rest.First()
-                );
-            rest.Remove(match);
-            return match;
-        });
+            if (!rest.TryGetValue(original, out var match) && !TryFind(original, out match))
+            {
+                break;
+            }
 
-        static bool CanNest()
-        {
-            RuntimeHelpers.EnsureSufficientExecutionStack();
-            return true;
+            rest.Remove(match);
+            ordered.Add(match);
         }
+
+        return [.. ordered, .. rest];
+
+        bool TryFind(object? original, out object? match)
+        {
+            var likely = rest.Count > FewElements ? FindLikely(original) : [];
+            match = likely.Where(rest.Contains).Concat(rest).FirstOrDefault(copy => HasSameContents(original, copy), defaultValue: rest);
+            likely.Remove(match);
+            return match != rest;
+        }
+
+        LinkedList<object?> FindLikely(object? original)
+        {
+            var (queries, wanted) = (hash.QueryCount, hash.Of(original));
+            if (byHash is null || hash.QueryCount != queries)
+            {
+                byHash = rest.GroupBy(hash.Of).ToDictionary(static group => group.Key, static group => new LinkedList<object?>(group));
+            }
+
+            return byHash.GetValueOrDefault(wanted) ?? [];
+        }
+    }
+
+    private bool HasSameContents(object? original, object? copy)
+    {
+        RuntimeHelpers.EnsureSufficientExecutionStack();
+        return new CopyComparison(mayBeLost, runsQueries, onlyData) { _current = _current }.FindLoss(original, copy, "") is null;
     }
 
     /// <summary>Two values to compare. The parent is the pair of objects that hold them.</summary>

@@ -117,13 +117,23 @@ internal sealed class ShapeConversion
     /// <summary>Writes a dictionary, or a list that is wrapped in an object with its metadata.</summary>
     private void WritePairs(JsonElement value, JsonElement? row, ValueShape collection, string path)
     {
+        // JsonElement finds a property by a linear search.
+        Dictionary<string, JsonElement> stored = [];
+        if (collection.IsDictionary && row is { ValueKind: JsonValueKind.Object } pairs)
+        {
+            foreach (var pair in pairs.EnumerateObject())
+            {
+                stored[pair.Name] = pair.Value;
+            }
+        }
+
         _output.WriteStartObject();
         foreach (var (index, pair) in value.EnumerateObject().Index())
         {
             _output.WritePropertyName(pair.Name);
             if (collection.IsDictionary)
             {
-                Write(pair.Value, PartOf(row, pair.Name), collection.Element!, $"{path}/{index}");
+                Write(pair.Value, row is null ? null : stored.GetValueOrDefault(pair.Name), collection.Element!, $"{path}/{index}");
             }
             else
             {
