@@ -11,10 +11,7 @@ namespace DistCache.Locks;
 /// </summary>
 internal sealed class LockCoordinator(NodeContext context, AtomicCoordinator atomic, RunningWrites runningWrites)
 {
-    private readonly Lock _lock = new();
-
-    /// <summary>The releases that have failed or follow a failed call, and that are still being retried.</summary>
-    private readonly HashSet<PendingRelease> _pendingReleases = new(ReferenceEqualityComparer.Instance);
+    private readonly PendingReleases _pendingReleases = new(context.Time);
     private int _abandoned;
 
     /// <summary>Whether a cancelled or failed call has got a lock, and has not finished its first attempt to release it.</summary>
@@ -116,14 +113,7 @@ internal sealed class LockCoordinator(NodeContext context, AtomicCoordinator ato
         ReleaseOf(acquire, AtomicCondition.Version, version);
 
     /// <summary>Whether the lock's entry may be one that this node has given up, and has not been able to remove yet.</summary>
-    public bool IsReleasePending(ReadOnlySpan<byte> key)
-    {
-        var hash = StableHash.Compute(key);
-        lock (_lock)
-        {
-            return _pendingReleases.Any(pending => pending.Key == hash && context.Time.GetElapsedTime(pending.Since) < pending.Lease);
-        }
-    }
+    public bool IsReleasePending(ReadOnlySpan<byte> key) => _pendingReleases.Contains(key);
 
     /// <summary>False for a transient failure that a retry may fix.</summary>
     public bool IsFinal(AtomicReply reply) =>
@@ -141,17 +131,8 @@ internal sealed class LockCoordinator(NodeContext context, AtomicCoordinator ato
     /// <summary>The release after a cancellation is not noted as pending, because it takes only a moment.</summary>
     private void ReleaseInBackground(CompareAndSetRequest release, CompareAndSetRequest acquire, bool isAfterFailure)
     {
-        var (key, lease) = (StableHash.Compute(release.Key.Span), TimeSpan.FromMilliseconds(acquire.Remaining.Absolute));
-        var pending = new PendingRelease(key, context.Time.GetTimestamp(), lease);
-        if (isAfterFailure)
-        {
-            lock (_lock)
-            {
-                _pendingReleases.RemoveWhere(other => context.Time.GetElapsedTime(other.Since) >= other.Lease);
-                _pendingReleases.Add(pending);
-            }
-        }
-
+        var lease = TimeSpan.FromMilliseconds(acquire.Remaining.Absolute);
+        var pending = isAfterFailure ? _pendingReleases.Add(release.Key.Span, lease) : null;
         context.Tasks.Retry(nameof(LockCoordinator), within: lease, async () =>
         {
             if (!IsFinal(await atomic.RunAtomicAsync(release, CancellationToken.None).ConfigureAwait(false)))
@@ -159,7 +140,7 @@ internal sealed class LockCoordinator(NodeContext context, AtomicCoordinator ato
                 return false;
             }
 
-            lock (_lock)
+            if (pending is not null)
             {
                 _pendingReleases.Remove(pending);
             }
@@ -167,6 +148,4 @@ internal sealed class LockCoordinator(NodeContext context, AtomicCoordinator ato
             return true;
         });
     }
-
-    private sealed record PendingRelease(ulong Key, long Since, TimeSpan Lease);
 }

@@ -12,10 +12,12 @@ public sealed class SubscriptionTableTests
     public void FindPrefixesOf_AKey_FindsEachPrefixAndNothingElse()
     {
         var (all, user, key, other) = (Add(""), Add("user:"), Add("user:1"), Add("order:"));
-        Add("user:12");
+        var longer = Add("user:12");
 
         Assert.That(_table.FindPrefixesOf("user:1"), Is.EquivalentTo(new[] { all, user, key }));
         Assert.That(_table.FindOverlapping("o"), Is.EquivalentTo(new[] { all, other }));
+        Assert.That(_table.FindOverlapping("user:1"), Is.EquivalentTo(new[] { all, user, key, longer }));
+        Assert.That(_table.FindOverlapping("z"), Is.EqualTo(new[] { all }));
         Assert.That(_table.Find("user:"), Is.EqualTo(new[] { user }));
     }
 

@@ -1,4 +1,5 @@
 using System.Runtime.ExceptionServices;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using Microsoft.Extensions.Caching.Hybrid;
 
@@ -95,9 +96,14 @@ internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFla
 internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, CancellationToken firstCaller)
     : Flight(request.Scope, request.Key, request.Settings.Flags, request.Tags)
 {
+    /// <summary>The runtime searches all waiters of a task for one that gives up, so only this many callers share a task.</summary>
+    private const int WaitersPerTask = 256;
+
     private readonly CancellationTokenSource _abandoned = new();
     private readonly TaskCompletionSource<Made<T>?> _made = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile Task<Made<T>?>? _relay;
     private int _callers = 1;
+    private int _waits;
 
     /// <summary>The failure of a flight whose result is null. Failing a task needs memory, and without it the task never ends.</summary>
     private OutOfMemoryException? _shortage;
@@ -174,7 +180,7 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
         try
         {
             var made = await Scope
-                .Store.Time.Rejoin(_made.Task)
+                .Store.Time.Rejoin(TaskForNextWaiter())
                 .WaitAsync(limit, Scope.Store.Time, cancellationToken)
                 .ConfigureAwait(false);
             if (made is null)
@@ -196,6 +202,27 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
                 await Scope.Store.Time.CancelAsync(_abandoned).ConfigureAwait(false);
             }
         }
+    }
+
+    private Task<Made<T>?> TaskForNextWaiter()
+    {
+        if (Interlocked.Increment(ref _waits) % WaitersPerTask == 0)
+        {
+            var relay = new TaskCompletionSource<Made<T>?>(TaskCreationOptions.RunContinuationsAsynchronously);
+            RelayAsync(relay).Forget();
+            _relay = relay.Task;
+        }
+
+        return _relay ?? _made.Task;
+    }
+
+    private async Task RelayAsync(TaskCompletionSource<Made<T>?> relay)
+    {
+        await Scope.Store.Time.Rejoin((Task)_made.Task).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        relay.SetFromTask(_made.Task);
+
+        // Mark the exception as observed, because all callers may have left.
+        _ = relay.Task.Exception;
     }
 
     /// <summary>Must run before the callers continue, so that their next call does not join a finished flight.</summary>

@@ -7,7 +7,9 @@ namespace DistCache.Messaging;
 internal sealed class SubscriptionTable<T>
 {
     private readonly Lock _lock = new();
-    private readonly Dictionary<string, List<Subscription<T>>> _byName = [];
+    private readonly Dictionary<string, LinkedList<Subscription<T>>> _byName = [];
+    private readonly Dictionary<Subscription<T>, LinkedListNode<Subscription<T>>> _places = [];
+    private readonly SortedSet<string> _names = new(StringComparer.Ordinal);
 
     /// <summary>
     /// How many names there are of each length. So a key is looked up once for each length, and not compared with every prefix.
@@ -22,9 +24,10 @@ internal sealed class SubscriptionTable<T>
         lock (_lock)
         {
             ref var named = ref CollectionsMarshal.GetValueRefOrAddDefault(_byName, name, out var isKnown);
-            (named ??= []).Add(subscription);
+            _places.Add(subscription, (named ??= []).AddLast(subscription));
             if (!isKnown)
             {
+                _names.Add(name);
                 CollectionsMarshal.GetValueRefOrAddDefault(_lengths, name.Length, out _)++;
             }
 
@@ -36,12 +39,20 @@ internal sealed class SubscriptionTable<T>
     {
         lock (_lock)
         {
-            if (!_byName.TryGetValue(name, out var named) || !named.Remove(subscription) || named.Count > 0)
+            if (!_places.Remove(subscription, out var place))
+            {
+                return;
+            }
+
+            var named = place.List!;
+            named.Remove(place);
+            if (named.Count > 0)
             {
                 return;
             }
 
             _byName.Remove(name);
+            _names.Remove(name);
             if (--CollectionsMarshal.GetValueRefOrAddDefault(_lengths, name.Length, out _) == 0)
             {
                 _lengths.Remove(name.Length);
@@ -82,15 +93,14 @@ internal sealed class SubscriptionTable<T>
     /// <summary>The subscriptions that may watch a key with this prefix.</summary>
     public Subscription<T>[] FindOverlapping(string prefix)
     {
+        var shorter = FindPrefixesOf(prefix);
         lock (_lock)
         {
+            var later = string.CompareOrdinal(prefix, _names.Max) < 0 ? _names.GetViewBetween(prefix + '\0', _names.Max) : [];
             return
             [
-                .. _byName
-                    .Where(named =>
-                        named.Key.StartsWith(prefix, StringComparison.Ordinal) || prefix.StartsWith(named.Key, StringComparison.Ordinal)
-                    )
-                    .SelectMany(static named => named.Value),
+                .. shorter,
+                .. later.TakeWhile(name => name.StartsWith(prefix, StringComparison.Ordinal)).SelectMany(name => _byName[name]),
             ];
         }
     }
