@@ -41,7 +41,7 @@ internal sealed class NodeCaches
         AreTicketUsesRecorded = () => context.PeerClient.AllUnderstand(PeerFeatures.TicketUses, context.Routing.Current);
 
         Losses = new LossWarning(seams.Logger);
-        var objects = new ObjectMemory(engine.Memory.Budget.ForObjects);
+        var objects = new ObjectMemory(engine.Memory.Budget.ForObjects, seams.LifetimeTime);
         Hybrid = CreateStore(Distributed, CacheUse.HybridCache);
         _sourceStore = CreateStore(Strict, CacheUse.Source);
         AbandonedWrites = new AbandonedWrites(

@@ -16,7 +16,7 @@ internal sealed class ObjectMemoryTests
     [Test]
     public void Add_MoreThanTheLimit_DropsTheObjectsThatAreNotUsed()
     {
-        var memory = new ObjectMemory(Fitting * ObjectBytes);
+        var memory = new ObjectMemory(Fitting * ObjectBytes, TimeProvider.System);
         var used = Keep(memory, "used");
         for (var i = 0; i < 10 * Fitting; i++)
         {
@@ -27,7 +27,11 @@ internal sealed class ObjectMemoryTests
         Assert.That((memory.Bytes, _table.Count), Is.EqualTo((Fitting * ObjectBytes, Fitting)));
         Assert.That(_table, Does.ContainKey("used").And.ContainKey($"{(10 * Fitting) - 1}").And.Not.ContainKey("0"));
         Assert.That(
-            (memory.MayKeepCopy(ObjectBytes), memory.MayKeepCopy(Fitting * ObjectBytes), new ObjectMemory(0).MayKeepCopy(1)),
+            (
+                memory.MayKeepCopy(ObjectBytes),
+                memory.MayKeepCopy(Fitting * ObjectBytes),
+                new ObjectMemory(0, TimeProvider.System).MayKeepCopy(1)
+            ),
             Is.EqualTo((true, false, false))
         );
     }
@@ -35,7 +39,7 @@ internal sealed class ObjectMemoryTests
     [Test]
     public void Add_TheSameKeyAgainAndAgain_DrivesOutNoOtherObject()
     {
-        var memory = new ObjectMemory(Fitting * ObjectBytes);
+        var memory = new ObjectMemory(Fitting * ObjectBytes, TimeProvider.System);
         Keep(memory, "other");
         for (var i = 0; i < 10 * Fitting; i++)
         {
@@ -49,7 +53,7 @@ internal sealed class ObjectMemoryTests
     [TestCase(Fitting, 10)]
     public void Admits_AllWhileThereIsCapacity_AndFewAfterThat(int kept, int admitted)
     {
-        var memory = new ObjectMemory(Fitting * ObjectBytes);
+        var memory = new ObjectMemory(Fitting * ObjectBytes, TimeProvider.System);
         for (var i = 0; i < kept; i++)
         {
             Keep(memory, $"{i}");
@@ -61,7 +65,7 @@ internal sealed class ObjectMemoryTests
     [Test]
     public void ReplaceAndRemove_OfAnObjectThatWasReplaced_LeaveItsSuccessor()
     {
-        var memory = new ObjectMemory(Fitting * ObjectBytes);
+        var memory = new ObjectMemory(Fitting * ObjectBytes, TimeProvider.System);
         var (first, second) = (Keep(memory, "k"), Keep(memory, "k"));
         memory.Replace(first, new KeptObject<string>(_table, "k", ObjectBytes));
         memory.Replace(expected: null, new KeptObject<string>(_table, "k", ObjectBytes));
@@ -69,6 +73,35 @@ internal sealed class ObjectMemoryTests
         Assert.That(memory.Remove(first), Is.False);
         Assert.That(_table["k"], Is.SameAs(second));
         Assert.That(memory.Bytes, Is.EqualTo(ObjectBytes));
+    }
+
+    [TestCase(10, 500, false, 10)]
+    [TestCase(10, 4_500, false, 10)]
+    [TestCase(10, 500, true, 0)]
+    [TestCase(10, ObjectBytes, false, 0)]
+    [TestCase(45, 500, false, 37)]
+    public void OnlyCopies_BesideInstancesThatExceedTheirSerializedLength_Stay(int count, int instanceBytes, bool haveEnded, int left)
+    {
+        var time = new ManualTime();
+        var memory = new ObjectMemory(Fitting * ObjectBytes, time);
+        for (var i = 0; i < count; i++)
+        {
+            memory.Add(
+                new KeptObject<string>(_table, $"only {i}", ObjectBytes)
+                {
+                    IsOnlyCopy = true,
+                    End = Deadline.In(haveEnded ? 0 : 1_000, time),
+                }
+            );
+        }
+
+        for (var i = 0; i < 2 * Fitting; i++)
+        {
+            memory.Add(new KeptObject<string>(_table, $"{i}", instanceBytes) { SurplusBytes = instanceBytes - ObjectBytes });
+        }
+
+        Assert.That(_table.Values.Count(static kept => kept.IsOnlyCopy), Is.EqualTo(left));
+        Assert.That(memory.Bytes, Is.EqualTo(_table.Values.Sum(static kept => kept.Bytes)).And.AtMost(memory.SizeLimit));
     }
 
     private KeptObject<string> Keep(ObjectMemory memory, string key)

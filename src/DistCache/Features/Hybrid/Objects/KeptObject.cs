@@ -20,6 +20,12 @@ internal abstract record KeptObject(ConcurrentDictionary<string, KeptObject> Tab
     /// <summary>A flag has kept the object out of the cluster, so there is no entry to compare it with.</summary>
     public bool IsLocalOnly { get; init; }
 
+    /// <summary>The cluster does not have the object, so evicting it loses it.</summary>
+    public bool IsOnlyCopy { get; init; }
+
+    /// <summary>The part of <see cref="Bytes"/> by which the instance is larger than its serialized form.</summary>
+    public long SurplusBytes { get; init; }
+
     /// <summary>Together with <see cref="StartedAt"/>, distinguishes the entry that has this object from later entries.</summary>
     public ulong PayloadHash { get; init; }
 

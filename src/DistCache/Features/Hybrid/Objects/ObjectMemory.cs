@@ -4,8 +4,9 @@ namespace DistCache.Hybrid;
 /// Bounds the objects that all <see cref="ObjectTable"/>s of a node keep in the heap, with second-chance eviction. All tables are modified
 /// here under one lock, so that the count matches their contents exactly. Hits take no lock.
 /// </summary>
-/// <param name="sizeLimit">The bytes that the objects may take, counted by their serialized length; 0 to keep none.</param>
-internal sealed class ObjectMemory(long sizeLimit)
+/// <param name="sizeLimit">The bytes that the objects may take; 0 to keep none.</param>
+/// <param name="time">The clock of the objects' lifetimes.</param>
+internal sealed class ObjectMemory(long sizeLimit, TimeProvider time)
 {
     /// <summary>
     /// An object that can be read from the cluster again may take at most 1/16 of the limit, or it would evict too many others.
@@ -20,7 +21,12 @@ internal sealed class ObjectMemory(long sizeLimit)
 
     private readonly Lock _lock = new();
     private readonly LinkedList<KeptObject> _order = new();
+
+    /// <summary>Up to this size, only copies are not evicted for the surplus of other objects. The rest keeps L1 useful.</summary>
+    private readonly long _sparedBytes = sizeLimit * 3 / 4;
     private long _bytes;
+    private long _onlyCopyBytes;
+    private long _surplusBytes;
     private uint _refusals;
 
     public long SizeLimit => sizeLimit;
@@ -84,9 +90,15 @@ internal sealed class ObjectMemory(long sizeLimit)
             UncountLocked(earlier);
         }
 
+        if (!added.IsOnlyCopy && added.Bytes > sizeLimit - Math.Min(_onlyCopyBytes, _sparedBytes))
+        {
+            added.Table.TryRemove(added.Key, out _);
+            return;
+        }
+
         for (var chances = SecondChances; _bytes + added.Bytes > sizeLimit && _order.First is { } oldest; )
         {
-            if (oldest.Value.IsUsed && chances-- > 0)
+            if (IsSparedLocked(oldest.Value, added) || (oldest.Value.IsUsed && chances-- > 0))
             {
                 oldest.Value.IsUsed = false;
                 _order.RemoveFirst();
@@ -100,8 +112,15 @@ internal sealed class ObjectMemory(long sizeLimit)
 
         added.Place = _order.AddLast(added);
         added.Table[added.Key] = added;
-        _bytes += added.Bytes;
+        CountLocked(added, 1);
     }
+
+    /// <summary>Whether the object is a live only copy that would stay if all objects counted by their serialized length.</summary>
+    private bool IsSparedLocked(KeptObject kept, KeptObject added) =>
+        kept.IsOnlyCopy
+        && _bytes - _surplusBytes + added.Bytes - added.SurplusBytes <= sizeLimit
+        && _onlyCopyBytes + (added.IsOnlyCopy ? added.Bytes : 0) <= _sparedBytes
+        && time.GetTimestamp() < kept.End.Timestamp;
 
     private bool RemoveLocked(KeptObject kept)
     {
@@ -118,6 +137,13 @@ internal sealed class ObjectMemory(long sizeLimit)
     {
         _order.Remove(kept.Place!);
         kept.Place = null;
-        _bytes -= kept.Bytes;
+        CountLocked(kept, -1);
+    }
+
+    private void CountLocked(KeptObject kept, int sign)
+    {
+        _bytes += sign * kept.Bytes;
+        _onlyCopyBytes += kept.IsOnlyCopy ? sign * kept.Bytes : 0;
+        _surplusBytes += sign * kept.SurplusBytes;
     }
 }

@@ -117,7 +117,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         )
         {
             var end = Deadline.In(Math.Min(lifetime, entry.FreshFor), store.Time);
-            var kept = Describe(key, value, entry, entry, entry.Content, end) with
+            var kept = Describe(key, value, entry, entry, entry.Content, end, isOnlyCopy: false) with
             {
                 Ticket = entry.Ticket,
                 TrustEnd = TrustEndOf(end, trustMilliseconds),
@@ -145,7 +145,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         {
             // The serializer's buffer may be twice as long as what it holds.
             var (end, payload) = (Deadline.In(lifetime, store.Time), FactoryRequest<T>.IsShared ? [] : serialized.Content.ToArray());
-            var kept = Describe(key, value, serialized, stored ?? serialized, payload, end);
+            var kept = Describe(key, value, serialized, stored ?? serialized, payload, end, isOnlyCopy);
             store.Objects.Add(stored is null ? kept with { IsLocalOnly = true, TrustEnd = end } : kept);
             return;
         }
@@ -192,10 +192,17 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         in HybridEntry serialized,
         in HybridEntry stored,
         ReadOnlyMemory<byte> payload,
-        Deadline end
-    ) =>
-        new(_objects, key, BytesOf(key, serialized))
+        Deadline end,
+        bool isOnlyCopy
+    )
+    {
+        // An only copy counts by its serialized length, because applications rely on how many of them fit.
+        var surplus =
+            FactoryRequest<T>.IsShared && !isOnlyCopy ? RetainedSize.Of(value, serialized.Payload.Length) - serialized.Payload.Length : 0;
+        return new(_objects, key, BytesOf(key, serialized) + surplus)
         {
+            IsOnlyCopy = isOnlyCopy,
+            SurplusBytes = surplus,
             Value = FactoryRequest<T>.IsShared ? value : default,
             Payload = FactoryRequest<T>.IsShared || serialized.IsNull ? default(ReadOnlyMemory<byte>?) : payload,
             PayloadHash = HashOf(stored),
@@ -205,6 +212,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
             TaggedAt = serialized.StartedAt,
             End = end,
         };
+    }
 
     private Deadline TrustEndOf(Deadline end, double milliseconds) =>
         Deadline.In(Math.Clamp(milliseconds, 0, MaximumTrustMilliseconds), store.Time).OrEarlier(end);
