@@ -237,11 +237,11 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime, bool
                 }
                 else if (!IsOver(absence.Identity, view))
                 {
-                    AddDepartedLocked(
-                        absence.Identity,
-                        AgoLocked(TooLong(sendersLifetime) - TimeSpan.FromMilliseconds(absence.Milliseconds)),
-                        view
-                    );
+                    // A report does not say by how much a member is too late. With the lowest age, each newcomer would wait for it again.
+                    var age = absence.IsTooLate
+                        ? sendersLifetime
+                        : TooLong(sendersLifetime) - TimeSpan.FromMilliseconds(absence.Milliseconds);
+                    AddDepartedLocked(absence.Identity, AgoLocked(age), view);
                 }
             }
 

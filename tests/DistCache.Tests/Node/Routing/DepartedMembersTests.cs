@@ -43,6 +43,21 @@ public sealed class DepartedMembersTests
         Assert.That(longLived.IsStale(Away), Is.EqualTo(isTooLate));
     }
 
+    [Test]
+    public void Absence_ThatIsLongOver_IsNotAwaitedAgainByANewcomer()
+    {
+        var teller = Of(1);
+        teller.Admit(ViewOf(MemberState.Dead));
+        Live(TimeSpan.FromHours(2), teller);
+        var newcomer = Of(1);
+        Tell(teller, newcomer);
+        newcomer.Admit(ViewOf(MemberState.Dead));
+        Assert.That(newcomer.IsNone, Is.True);
+
+        newcomer.Admit(ViewOf(MemberState.Alive));
+        Assert.That(newcomer.IsStale(Away), Is.True);
+    }
+
     /// <summary>An answer from before lifetimes were told.</summary>
     [Test]
     public void Absence_ToldWithoutALifetime_IsTakenForOneOfTheSame()
