@@ -160,7 +160,7 @@ public interface IDistCache
     /// </exception>
     /// <exception cref="InvalidOperationException">
     /// 10,000 different prefixes were cleared within <see cref="ReplicationOptions.TombstoneLifetime"/>, which is the most that a node
-    /// remembers. A tenant's prefix of objects counts twice. Nothing was removed.
+    /// remembers, and this prefix covers none of them. A tenant's prefix of objects counts twice. Nothing was removed.
     /// </exception>
     ValueTask ClearAsync(string prefix, CancellationToken cancellationToken = default);
 }

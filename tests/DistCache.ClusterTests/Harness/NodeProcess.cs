@@ -102,7 +102,7 @@ internal sealed class NodeProcess : IAsyncDisposable
             CultureInfo.InvariantCulture
         );
 
-    public Task ClearAsync(string prefix) => AskAsync(Command.Clear, [prefix]);
+    public Task ClearAsync(params string[] prefixes) => AskAsync(Command.Clear, prefixes);
 
     public Task SaveAsync(string key, string value) => AskAsync(Command.Save, [key], value);
 
@@ -145,6 +145,8 @@ internal sealed class NodeProcess : IAsyncDisposable
 
     /// <summary>Replaces the object of each key in HybridCache by a factory that returns this value.</summary>
     public Task ReplaceAsync(string[] keys, string value) => AskAsync(Command.Replace, keys, value, TimeSpan.Zero);
+
+    public Task RemoveTagsAsync(string[] tags) => AskAsync(Command.RemoveTag, tags);
 
     public Task RemoveTagAsync() => AskAsync(Command.RemoveTag, []);
 

@@ -59,7 +59,7 @@ internal sealed class TenantRemovalTests
     {
         await using var host = await StartAsync();
         var (red, blue) = (host.Tenant("red"), host.Tenant("blue").Get<HybridCache>());
-        await red.Get<HybridCache>(key).RemoveByTagAsync(Enumerable.Range(0, 10_000).Select(static i => $"{i}"));
+        await red.Get<HybridCache>(key).RemoveByTagAsync(Enumerable.Range(0, 225_000 - 1).Select(static i => $"{i}"));
         for (var i = 0; i < 1_000; i++)
         {
             await blue.RemoveByTagAsync("same");
@@ -70,7 +70,7 @@ internal sealed class TenantRemovalTests
         await red.Get<IOutputCacheStore>().EvictByTagAsync("page", default);
         await red.Get<HybridCache>(key).RemoveByTagAsync("more");
 
-        Assert.That(host.Events(164), Has.One.Items.And.All.StartsWith("The tenant red has removed 10001 "));
+        Assert.That(host.Events(164), Has.One.Items.And.All.StartsWith("The tenant red has removed 225000 "));
     }
 
     private static Task<TenantHost> StartAsync() =>

@@ -116,7 +116,7 @@ public sealed class ClientScenarios
             Task.WhenAll(Enumerable.Range(0, 3).Select(_ => entries.ReadAsync("k1"u8.ToArray(), ReadMode.Get, default).AsTask()))
         );
 
-        Assert.That(CacheOf(client).Caches.Entrance.Tags.IsRemovedSince(7, 0));
+        Assert.That(CacheOf(client).Caches.Entrance.Tags.IsRemovedSince(0, [], 7));
     }
 
     [Test]

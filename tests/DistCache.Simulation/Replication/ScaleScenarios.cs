@@ -84,7 +84,7 @@ public sealed class ScaleScenarios
         var took = TimeOf(cluster, CacheOf(cluster.Clients[0]).Caches.Entrance.Tags.RemoveAsync([7], tenant: null, CancellationToken.None));
         cluster.Simulation.Run(3 * Second);
         Print($"tag removal: {took.TotalMilliseconds:F1} ms, {requests} requests including repetitions");
-        Assert.That(cluster.Nodes.All(static node => CacheOf(node).Caches.Entrance.Tags.IsRemovedSince(7, 0)));
+        Assert.That(cluster.Nodes.All(static node => CacheOf(node).Caches.Entrance.Tags.IsRemovedSince(0, [], 7)));
         Assert.That(requests, Is.LessThan(2 * cluster.Nodes.Count * (cluster.Servers.Count + 1)));
     }
 

@@ -32,7 +32,7 @@ internal sealed partial class CoreTests
         // This is a bit mask.
         ("Parts/Storage/Index/KeyHash.cs", "0xFF"),
         // This mark tells the removal of a tag from a clear by prefix.
-        ("Parts/Storage/RemovedTags.cs", "0xFE"),
+        ("Parts/Storage/Clearing/RemovedTags.cs", "0xFE"),
         // A folder has a lock file.
         ("Parts/Persistence/Disks/FolderDisk.cs", "is lock"),
         // The protocol of leases calls the unbroken series of one holder's leases a session.

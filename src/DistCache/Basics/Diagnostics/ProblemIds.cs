@@ -32,4 +32,5 @@ internal static class ProblemIds
     public const string FailedCalls = "failed-calls";
     public const string UnevenLoad = "uneven-load";
     public const string LossyType = "lossy-type";
+    public const string TooManyTags = "too-many-tags";
 }

@@ -6,4 +6,8 @@ namespace DistCache.Entries;
 /// </summary>
 /// <param name="Prefix">The first bytes of the keys; empty for all keys.</param>
 /// <param name="Version">The version of the removal.</param>
-internal readonly record struct PrefixClear(ReadOnlyMemory<byte> Prefix, EntryVersion Version);
+internal readonly record struct PrefixClear(ReadOnlyMemory<byte> Prefix, EntryVersion Version)
+{
+    /// <summary>For how long running nodes have remembered the clear. It is 0 for a tag, and from releases up to 0.7.</summary>
+    public long AgeMilliseconds { get; init; }
+}

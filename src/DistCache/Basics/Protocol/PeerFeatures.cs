@@ -87,4 +87,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node heeds <see cref="ReadRequest.IsFromLeader"/>.</summary>
     LeaderReads = 67_108_864,
+
+    /// <summary>The node never refuses a peer's clear, and lets a clear replace the longer prefixes that it covers.</summary>
+    CoveringClears = 134_217_728,
 }

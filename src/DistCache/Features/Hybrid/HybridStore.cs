@@ -217,23 +217,7 @@ internal sealed class HybridStore(
     public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => entries.IsCurrent(ticket, now, ref reportedRound);
 
     /// <summary>Whether one of the tags was removed since a factory started.</summary>
-    public bool IsRemoved(ulong startedAt, ReadOnlySpan<byte> tags, ulong everything)
-    {
-        if (Tags.RemovalCount == 0)
-        {
-            return false;
-        }
-
-        for (; tags.Length > 0; tags = tags[sizeof(ulong)..])
-        {
-            if (Tags.IsRemovedSince(BinaryPrimitives.ReadUInt64LittleEndian(tags), startedAt))
-            {
-                return true;
-            }
-        }
-
-        return Tags.IsRemovedSince(everything, startedAt);
-    }
+    public bool IsRemoved(ulong startedAt, ReadOnlySpan<byte> tags, ulong everything) => Tags.IsRemovedSince(startedAt, tags, everything);
 
     /// <summary>Whether the node that has the claim still is a member, and has renewed it lately.</summary>
     public bool IsClaimed(in HybridEntry entry)

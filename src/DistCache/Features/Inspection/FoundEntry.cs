@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.Text;
 using System.Text.Unicode;
 using DistCache.Engine;
@@ -74,16 +73,8 @@ internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, lo
     /// <summary>Each entry also has the wildcard tag of its cache, which is hashed with the prefix of the cache's keys.</summary>
     private static bool IsInvalidated(ReadOnlySpan<byte> prefix, ulong startedAt, ReadOnlySpan<byte> tags, ClusterTags clusterTags)
     {
-        for (; tags.Length > 0; tags = tags[sizeof(ulong)..])
-        {
-            if (clusterTags.IsRemovedSince(BinaryPrimitives.ReadUInt64LittleEndian(tags), startedAt))
-            {
-                return true;
-            }
-        }
-
         var wildcard = TagNumber.OfWildcard(StableHash.Compute("*"u8, StableHash.Compute(Encoding.UTF8.GetString(prefix))));
-        return clusterTags.IsRemovedSince(wildcard, startedAt);
+        return clusterTags.IsRemovedSince(startedAt, tags, wildcard, warns: false);
     }
 
     private FoundEntry Stale(string note) => this with { IsStale = true, Note = note, Value = null };

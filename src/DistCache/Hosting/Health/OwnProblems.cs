@@ -90,6 +90,15 @@ internal sealed class OwnProblems(
             );
         }
 
+        if (caches.Hybrid.Tags.InvalidatedByMergeAt > recently)
+        {
+            yield return NodeProblem.Note(
+                ProblemIds.TooManyTags,
+                $"Tagged objects or pages were invalidated in the last {LossMemory.TotalMinutes} minutes, because too many different "
+                    + "tags were removed. See warning 411."
+            );
+        }
+
         if (CallCounts.HasFailedWithin(TimeSpan.FromMinutes(1)) && CallCounts.Read().Failures > _earlierFailures)
         {
             yield return NodeProblem.Note(ProblemIds.FailedCalls, "Cache calls have failed in the last minute.");

@@ -96,6 +96,7 @@ internal static class NodeMembership
         | PeerFeatures.SelectiveTransfers
         | PeerFeatures.LossNotices
         | PeerFeatures.RemovalConditions
+        | PeerFeatures.CoveringClears
         | (options.Replication.Timeouts.AllowsRegistrations ? PeerFeatures.Registrations : PeerFeatures.None)
         | (options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
         | (options.Cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)

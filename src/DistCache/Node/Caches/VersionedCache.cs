@@ -250,7 +250,7 @@ internal sealed class VersionedCache(
                 throw FailureOf(Operation.Clear, new AtomicReply(AtomicOutcome.Refused, 0), valueLength: 0);
             }
 
-            var prefixes = TenantClears.Plan(FullKey(""), prefix, bytes, context);
+            var prefixes = TenantClears.Plan(FullKey(""), prefix, bytes, context, data.Cleaner);
             var unresponsive = await data.Cleaner.ClearAsync(prefixes, cancellationToken).ConfigureAwait(false);
             if (data.RefusesWrites)
             {

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
+using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Guarding;
 using Microsoft.Extensions.Logging;
@@ -80,7 +81,7 @@ internal sealed class EntryStore : IDisposable
         _protection = protection;
         _tierSettings = tier;
         _tombstoneLifetime = (long)tombstoneLifetime.TotalMilliseconds;
-        Cleared = new ClearedPrefixes(Math.Max(_tombstoneLifetime, 2 * (long)SweepInterval.TotalMilliseconds));
+        Cleared = new ClearedPrefixes(Math.Max(_tombstoneLifetime, ClearedPrefixes.ShortestStay));
     }
 
     /// <summary>Creates the timer of the sweep; null for the clock of expiration.</summary>
@@ -109,7 +110,7 @@ internal sealed class EntryStore : IDisposable
     public long ProtectedLimit => _state?.ProtectedShare.LimitBytes ?? (long)(SizeLimit * _protection.Share);
 
     /// <summary>Whether any <see cref="KeyTraits.Irreplaceable"/> entry is stored.</summary>
-    public bool HasIrreplaceable => _state?.IrreplaceableCount > 0;
+    public bool HasIrreplaceable => _state?.IrreplaceableBytes > 0;
 
     public MemoryStatistics Statistics
     {
@@ -325,6 +326,7 @@ internal sealed class EntryStore : IDisposable
     )
     {
         isEvicted = false;
+        var lastClear = Cleared.LastPrefixNumber;
         if (Cleared.TryFind(key, out held) && info.Version < held)
         {
             return ApplyOutcome.Older;
@@ -343,6 +345,13 @@ internal sealed class EntryStore : IDisposable
         Turnover.Add(write.AddedBytes);
         _tier?.Reservations.NoteArrival(key, value.Length);
         _tier?.NoteWrite(write.AddedBytes);
+
+        // The scan of a clear that has arrived meanwhile may have passed this entry's place already.
+        if (lastClear != Cleared.LastPrefixNumber && Cleared.TryFind(key, out var cleared) && info.Version < cleared)
+        {
+            Forget(key, info.Version);
+        }
+
         return outcome;
     }
 
@@ -463,17 +472,22 @@ internal sealed class EntryStore : IDisposable
 
     /// <summary>
     /// Removes the entries whose keys begin with the clear's prefix and whose versions are lower than the clear's. Reads no longer see
-    /// these entries, and the next sweep frees their memory. Returns false if a known clear already covers this clear.
+    /// these entries, and their memory is freed later. Returns false if a known clear already covers this clear.
     /// </summary>
-    public bool Clear(in PrefixClear clear)
+    public bool Clear(in PrefixClear clear, bool replacesCovered = true)
     {
-        GetOrCreateMemory();
-        if (!Cleared.Add(clear))
+        var state = GetOrCreateMemory();
+        if (!Cleared.Add(clear, replacesCovered))
         {
             return false;
         }
 
         Journal?.Cleared(clear);
+        if (Cleared.Count > ClearedPrefixes.Ceiling && Cleared.DropOldest(state.RemoveCleared()) is > 0 and var dropped)
+        {
+            Log.ClearsDropped(_logger, dropped, ClearedPrefixes.Ceiling);
+        }
+
         return true;
     }
 
@@ -486,7 +500,7 @@ internal sealed class EntryStore : IDisposable
         }
 
         using var pin = state.Pool.Memory.Handle.Pin();
-        state.RemoveWhere(static (_, _) => true);
+        state.RemoveAll();
         state.ForgetConfirmations();
         state.Forgotten?.Clear();
         Volatile.Write(ref _highestConfirmed, 0);
@@ -512,21 +526,6 @@ internal sealed class EntryStore : IDisposable
 
     /// <summary>Runs one round of the <see cref="ExpirationScanner"/>.</summary>
     internal void Sweep() => _scanner?.Sweep();
-
-    /// <summary>Removes the entries that a cleared prefix covers, which frees their memory.</summary>
-    public void RemoveCleared() =>
-        _state?.RemoveWhere(
-            (key, version) =>
-            {
-                var isCleared = Cleared.TryFind(key, out var cleared) && version < cleared;
-                if (isCleared)
-                {
-                    Journal?.Forgotten(key, version);
-                }
-
-                return isCleared;
-            }
-        );
 
     /// <summary>For tests; null before the first write.</summary>
     internal StoreState? Memory => _state;
@@ -560,7 +559,8 @@ internal sealed class EntryStore : IDisposable
                     _time,
                     () => Journal,
                     _protection,
-                    _tierSettings is not null
+                    _tierSettings is not null,
+                    Cleared
                 );
 
                 // Set _state last: a thread that sees it may use the writer and the scanner at once.

@@ -6,7 +6,7 @@ namespace DistCache.Storage;
 /// Passes a shard's entries to a visitor in the order of the index. The lock is held for a few buckets at a time; large values are pinned
 /// and read without the lock.
 /// </summary>
-internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, PagePins pins, PageMemory memory)
+internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, ClearedScan cleared, PagePins pins, PageMemory memory)
 {
     /// <summary>The number of buckets that are read before the lock is released.</summary>
     private const int Batch = 16;
@@ -66,10 +66,8 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
         return true;
     }
 
-    /// <summary>
-    /// Removes the entries that match, and leaves no tombstones. The predicate runs under the lock, which is held for one bucket at a time.
-    /// </summary>
-    public void RemoveWhere(Func<ReadOnlySpan<byte>, EntryVersion, bool> matches)
+    /// <summary>Removes all entries, and leaves no tombstones. The lock is held for one bucket at a time.</summary>
+    public void RemoveAll()
     {
         for (var position = 0UL; position < store.Index.EndPosition; )
         {
@@ -77,10 +75,7 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
             position = store.Index.Read(position, slots: null, _handles);
             foreach (var handle in _handles)
             {
-                if (matches(store.Index.KeyOf(handle), memory.Header(handle).Version))
-                {
-                    store.Remove(handle);
-                }
+                store.Remove(handle);
             }
         }
     }
@@ -146,7 +141,7 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
             )
             {
                 _found.Add((at, handle));
-                if (store.Departures.ExpireIfDue(handle, now))
+                if (cleared.TryRemoveLocked(handle) || store.Departures.ExpireIfDue(handle, now))
                 {
                     // Writing the expired entry's tombstone may move other entries, so read this bucket again.
                     store.Departures.LeaveTombstones(now);

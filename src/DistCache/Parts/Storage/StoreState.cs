@@ -55,7 +55,7 @@ internal sealed class StoreState : IDisposable
 
     private readonly uint[] _confirmed;
     private readonly Func<IEntryJournal?>? _journal;
-    private int _irreplaceableCount;
+    private long _irreplaceableBytes;
     private int _askedShard;
     private long _pinnedBytes;
     private long _ranAt;
@@ -69,7 +69,8 @@ internal sealed class StoreState : IDisposable
         TimeProvider time,
         Func<IEntryJournal?>? journal = null,
         ProtectionRules protection = default,
-        bool hasDiskTier = false
+        bool hasDiskTier = false,
+        ClearedPrefixes? cleared = null
     )
     {
         (Time, _ranAt, _journal) = (time, time.GetUtcNow().ToUnixTimeMilliseconds(), journal);
@@ -87,6 +88,7 @@ internal sealed class StoreState : IDisposable
             StoreBytes
             + (hasDiskTier ? DiskTierBuffers * MoveBatch.BytesFor(sizeLimit) : 0)
             + geometry.GranuleBytes
+            + DuePages.BytesFor(geometry)
             + (Slot.Count * (sizeof(int) + sizeof(long)))
             + (_confirmed.Length * sizeof(uint))
             + (Forgotten?.Bytes ?? 0)
@@ -98,6 +100,9 @@ internal sealed class StoreState : IDisposable
         ProtectedShare = new ProtectedShare((long)(forPages * protection.Share), forPages - Math.Min(forOthers, forPages / 2));
         Classes = new SizeClasses(geometry.PageBytes, geometry.UnitBytes);
         FirstMovableClass = hasDiskTier ? Classes.ClassOf(ColdValues.SmallestEntryBytes + 1) : int.MaxValue;
+        Cleared = cleared ?? new(tombstoneLifetime);
+        Due = new DuePages(Pool.Memory);
+        Dead = new DeadEntries(this);
         Hash = new KeyHash(tuning.HashSeed);
         Climber = new HillClimber(shardCount);
         // What is left for one entry when all others are evicted: the budget without the descriptors of all regions, one index page and one
@@ -129,15 +134,15 @@ internal sealed class StoreState : IDisposable
     /// <summary>The bytes of the <see cref="KeyTraits.NeverEvicted"/> entries in all shards.</summary>
     public long PinnedBytes => Volatile.Read(ref _pinnedBytes);
 
-    /// <summary>The number of <see cref="KeyTraits.Irreplaceable"/> entries in all shards.</summary>
-    public int IrreplaceableCount => Volatile.Read(ref _irreplaceableCount);
+    /// <summary>The bytes of the <see cref="KeyTraits.Irreplaceable"/> entries in all shards.</summary>
+    public long IrreplaceableBytes => Volatile.Read(ref _irreplaceableBytes);
 
     public CappedQuota Capped { get; }
 
     public void CountPinned(ReadOnlySpan<byte> key, int sign, long bytes)
     {
         Interlocked.Add(ref _pinnedBytes, sign * bytes);
-        Interlocked.Add(ref _irreplaceableCount, KeySpaces.Has(key, KeyTraits.Irreplaceable) ? sign : 0);
+        Interlocked.Add(ref _irreplaceableBytes, KeySpaces.Has(key, KeyTraits.Irreplaceable) ? sign * bytes : 0);
     }
 
     /// <summary>The part of the budget that is used from the start.</summary>
@@ -147,6 +152,12 @@ internal sealed class StoreState : IDisposable
     public long MaximumEntryBytes { get; }
 
     public PagePool Pool { get; }
+
+    public ClearedPrefixes Cleared { get; }
+
+    public DuePages Due { get; }
+
+    public DeadEntries Dead { get; }
 
     public SizeClasses Classes { get; }
 
@@ -270,9 +281,16 @@ internal sealed class StoreState : IDisposable
         return true;
     }
 
-    /// <inheritdoc cref="StoreScan.RemoveWhere"/>
-    public void RemoveWhere(Func<ReadOnlySpan<byte>, EntryVersion, bool> matches) =>
-        Array.ForEach(Shards, shard => shard.Scan.RemoveWhere(matches));
+    /// <inheritdoc cref="StoreScan.RemoveAll"/>
+    public void RemoveAll() => Array.ForEach(Shards, static shard => shard.Scan.RemoveAll());
+
+    /// <summary>Removes all cleared entries, and returns the number of the last clear that this includes.</summary>
+    public long RemoveCleared()
+    {
+        var number = Cleared.LastPrefixNumber;
+        Array.ForEach(Shards, static shard => shard.Cleared.Finish());
+        return number;
+    }
 
     public void Dispose()
     {

@@ -29,7 +29,7 @@ internal sealed class AtomicCommands(IDistCache cache, DistCacheCluster cluster,
                     Values = [$"{await cache.IncrementAsync(command.Keys[0], long.Parse(command.Value!, CultureInfo.InvariantCulture))}"],
                 };
             case Command.Clear:
-                await cache.ClearAsync(command.Keys[0]);
+                await Parallel.ForEachAsync(command.Keys, new ParallelOptions { MaxDegreeOfParallelism = 16 }, cache.ClearAsync);
                 return reply;
             case Command.Lock:
                 return Keep(await cache.TryLockAsync(command.Keys[0], command.Sliding!.Value, command.Wait), reply);

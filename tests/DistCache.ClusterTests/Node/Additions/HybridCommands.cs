@@ -33,7 +33,7 @@ internal sealed class HybridCommands(HybridCache cache, Func<Command, Reply, Tas
                 );
                 return reply;
             case Command.RemoveTag:
-                await cache.RemoveByTagAsync(Tag);
+                await (command.Keys.Length == 0 ? cache.RemoveByTagAsync(Tag) : cache.RemoveByTagAsync(command.Keys));
                 return reply;
             case Command.CountFactories:
                 return reply with { Values = [$"{Volatile.Read(ref _factories)}"] };

@@ -161,6 +161,27 @@ internal sealed class KeySpaceTests
         Assert.That(store.VersionOf(KeyOf(row)) == default, Is.EqualTo(HasAny(row, KeyTraits.LooseCopies)));
     }
 
+    [Test]
+    public void PinnedCopies_AfterAScaleIn_FitBeyondTheLimitForNewOnes([Values] bool areIrreplaceable)
+    {
+        using var store = NewStore();
+        var pinned = Rows.Select(static data => (KeySpace)data.Arguments[0]!)
+            .Where(static row => HasAny(row, KeyTraits.NeverEvicted))
+            .ToLookup(static row => HasAny(row, KeyTraits.Irreplaceable));
+        var (row, value) = (pinned[areIrreplaceable].First(), new ReadOnlySequence<byte>(new byte[ValueBytes]));
+
+        var stored = Enumerable
+            .Range(0, FloodCount)
+            .Count(i =>
+                store.Apply(KeyOf(row, $"{i}"), TierFace.Info(1), value, ReplaceCondition.None, out _, Admission.Copy)
+                == ApplyOutcome.Applied
+            );
+
+        Assert.That(stored * ValueBytes, Is.InRange(Budget * 32 / 100, Budget * 41 / 100));
+        Assert.That(TryPut(store, KeyOf(row)), Is.False);
+        Assert.That(TryPut(store, KeyOf(pinned[false].First())), Is.EqualTo(areIrreplaceable), "Saving a pending value needs a lock.");
+    }
+
     private static bool HasAny(KeySpace row, KeyTraits traits) => (row.Traits & traits) != 0;
 
     private static byte[] KeyOf(KeySpace row, string name = "name") => row.KeyOf(TierFace.Key(name));

@@ -36,7 +36,7 @@ internal sealed class ChangedTypeTests : IDisposable
             caches.Distributed,
             caches.Strict,
             caches.Hybrid.Observer,
-            new ObjectMemory(1 << 20),
+            new ObjectMemory(1 << 20, TimeProvider.System),
             _cluster.Time,
             caches.Hybrid.Random,
             Options,

@@ -18,7 +18,7 @@ internal sealed class FullOwnerTests
         var owners = cluster.OwnersOf(key).ToArray();
         var holder = cluster.Nodes.Except(owners).Single();
         var old = new EntryVersion(holder.Clock.Next(), 1);
-        var others = Enumerable.Range(1, 10_000).Select(Key).Where(other => !cluster.OwnersOf(other).Contains(holder)).Take(400).ToList();
+        var others = Enumerable.Range(1, 10_000).Select(Key).Where(other => !cluster.OwnersOf(other).Contains(holder)).Take(1_800).ToList();
         foreach (var owner in owners)
         {
             Take(owner, key, old, length: 1);
@@ -43,7 +43,7 @@ internal sealed class FullOwnerTests
         var (a, b) = (cluster.Nodes[0], cluster.Nodes[1]);
         var version = new EntryVersion(a.Clock.Next(), 1);
         Assert.That(
-            Enumerable.Range(100, 400).Select(i => Take(b, Key(i), version, length: 30_000)).ToList(),
+            Enumerable.Range(100, 1_800).Select(i => Take(b, Key(i), version, length: 30_000)).ToList(),
             Does.Contain(ApplyOutcome.TooLarge)
         );
         Enumerable.Range(0, 10).ToList().ForEach(i => Take(a, Key(i), version, length: 31_000));

@@ -22,6 +22,18 @@ internal sealed class RosterTests
         Assert.That((roster.IsComplete, roster.Horizon, SetsOf(roster)), Is.EqualTo((false, At(50), "ab")));
     }
 
+    [Test]
+    public void Reported_AfterAMergeBeyondTheLimit_FitsIntoAMessage()
+    {
+        var roster = Complete(horizon: 0, Running('x'));
+        roster.Merge(
+            [.. Enumerable.Range(1_000, RosterReport.MaximumSets).Select(static i => Away('a', i) with { Set = (ulong)i })],
+            0,
+            true
+        );
+        Assert.That(roster.Entries.Except(roster.Reported).Select(static entry => entry.Set), Is.EqualTo(new[] { 1_000 }));
+    }
+
     /// <summary>Otherwise two nodes that died a week ago would vouch for each other.</summary>
     [Test]
     public void Merge_OfTwoWaitingNodes_StaysIncomplete_WithAllSetsAndTheHigherHorizon()

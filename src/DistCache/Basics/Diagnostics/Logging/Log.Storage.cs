@@ -82,4 +82,21 @@ internal static partial class Log
             + "raise Memory.SizeLimit, which must hold all keys and small entries. Logged at most once an hour."
     )]
     public static partial void EntriesEvictedFromTier(ILogger logger, long count, long fileBytes, long limitBytes);
+
+    [LoggerMessage(
+        410,
+        LogLevel.Warning,
+        "{Count} cleared prefixes were forgotten early, because the members together have cleared more than {Maximum}. Their entries "
+            + "are removed, but a member that is absent now could bring them back. Clear fewer, shorter prefixes."
+    )]
+    public static partial void ClearsDropped(ILogger logger, int count, int maximum);
+
+    [LoggerMessage(
+        411,
+        LogLevel.Warning,
+        "A tagged object or page was invalidated, because more than {Maximum} different tags were removed during its lifetime (9000 "
+            + "beside release 0.7 or earlier). Remove single objects by key, and do not tag objects that no factory can reload. Logged at "
+            + "most every ten minutes."
+    )]
+    public static partial void MergedTagsInvalidated(ILogger logger, int maximum);
 }

@@ -25,6 +25,12 @@ internal sealed record ClearReply : PeerReply
 
     /// <summary>The answer to <see cref="ClearRequest.LeaseOf"/>; null if that client has taken no lease from the server.</summary>
     public int? LeaseMilliseconds { get; init; }
+
+    /// <summary>A hash of all tag removals that the member knows. A sender with the same hash need not send further ones.</summary>
+    public ulong? TagDigest { get; init; }
+
+    /// <summary>The member is starting, and fetches the clears itself. Sent only with a <see cref="TagDigest"/>.</summary>
+    public bool IsLearning { get; init; }
 }
 
 /// <summary>Asks a member for the next page of the clears that it remembers, oldest first.</summary>
@@ -34,15 +40,18 @@ internal sealed record ClearedRequest(long After) : PeerRequest
     /// <summary>Set if the sender is a client that takes the answer as a lease.</summary>
     public ClearLeaseTerms? Lease { get; init; }
 
+    /// <summary>The sender takes any number of clears. It may ask before the member knows its features. Not sent with a lease.</summary>
+    public bool TakesAll { get; init; }
+
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
 /// <summary>A page of clears. An empty page marks the end.</summary>
 /// <param name="Clears">The clears.</param>
-/// <param name="Last">The number of the last clear in the page, for the next request.</param>
+/// <param name="Last">The number up to which the sender now has all clears, for the next request.</param>
 internal sealed record ClearedReply(IReadOnlyList<PrefixClear> Clears, long Last) : PeerReply
 {
-    /// <summary>No further clear follows. Only the answer to a request for a lease says so.</summary>
+    /// <summary>No further clear follows. Said only for a lease, or for <see cref="ClearedRequest.TakesAll"/>.</summary>
     public bool IsLast { get; init; }
 }
 

@@ -1,3 +1,5 @@
+using System.Buffers.Binary;
+using DistCache.Diagnostics;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Routing;
@@ -15,6 +17,8 @@ internal sealed class ClusterTags(NodeContext context, DataPath data, StartGate 
     private readonly PrefixCleaner _cleaner = data.Cleaner;
     private readonly RemovedTags _removed = context.Store.Cleared.Tags;
     private readonly TenantTagWatch _tenants = new(context);
+    private readonly LogThrottle _mergeWarnings = new(TimeSpan.FromMinutes(10), context.Time);
+    private long _invalidatedByMergeAt = long.MinValue;
     private long _nextPauseCheck = long.MinValue;
 
     /// <summary>The end of the last pause after which this server has asked for removals.</summary>
@@ -25,6 +29,9 @@ internal sealed class ClusterTags(NodeContext context, DataPath data, StartGate 
 
     /// <summary>Grows with each removal of a tag that this node hears of.</summary>
     public long RemovalCount => _removed.RemovalCount;
+
+    /// <summary>When merged removals last invalidated an object, in milliseconds since 1970.</summary>
+    public long InvalidatedByMergeAt => Volatile.Read(ref _invalidatedByMergeAt);
 
     /// <summary>Makes all objects with these tags stale, on each member that answers. Waits until the node has joined.</summary>
     /// <exception cref="DistCacheUnavailableException">The node has stopped, or it cannot start and failed reads throw.</exception>
@@ -58,8 +65,37 @@ internal sealed class ClusterTags(NodeContext context, DataPath data, StartGate 
         }
     }
 
-    /// <summary>Whether the tag was removed after a value of <see cref="IEntries.Clock"/>.</summary>
-    public bool IsRemovedSince(ulong tag, ulong moment) => !_removed.IsEmpty && _removed.IsRemovedSince(tag, moment);
+    /// <summary>Whether an object is stale because of its tags.</summary>
+    /// <param name="moment">The value of <see cref="IEntries.Clock"/> from which removals count.</param>
+    /// <param name="tags">The object's tags, 8 bytes each.</param>
+    /// <param name="wildcard">The tag that each object of the cache has.</param>
+    /// <param name="warns">Whether to warn if only merged removals make the object stale.</param>
+    public bool IsRemovedSince(ulong moment, ReadOnlySpan<byte> tags, ulong wildcard, bool warns = true)
+    {
+        if (_removed.IsEmpty)
+        {
+            return false;
+        }
+
+        var (isCertain, isMerged) = (_removed.IsCertainlyRemovedSince(wildcard, moment), false);
+        for (; tags.Length > 0 && !isCertain; tags = tags[sizeof(ulong)..])
+        {
+            var tag = BinaryPrimitives.ReadUInt64LittleEndian(tags);
+            isMerged |= _removed.IsRemovedSince(tag, moment);
+            isCertain = isMerged && _removed.IsCertainlyRemovedSince(tag, moment);
+        }
+
+        if (isMerged && !isCertain && warns)
+        {
+            Volatile.Write(ref _invalidatedByMergeAt, context.Time.GetUtcNow().ToUnixTimeMilliseconds());
+            if (_mergeWarnings.TryPass())
+            {
+                Log.MergedTagsInvalidated(context.Logger, RemovedTags.Minimum);
+            }
+        }
+
+        return isCertain || isMerged;
+    }
 
     /// <summary>False if this node may have missed the removal of a tag before this timestamp.</summary>
     public bool KnowsRemovals(long now) => !IsBehindAfterPause(now) && _cleaner.KnowsClears(now);

@@ -1,5 +1,6 @@
 using System.Text;
 using DistCache.Entries;
+using DistCache.Replication;
 using DistCache.Routing;
 using DistCache.Storage;
 
@@ -16,8 +17,9 @@ internal static class TenantClears
     /// <param name="prefix">The caller's prefix.</param>
     /// <param name="encoded">Both together.</param>
     /// <param name="context">Has the clears that this node remembers.</param>
+    /// <param name="cleaner">Knows whether more clears fit.</param>
     /// <exception cref="InvalidOperationException">The prefixes do not fit, and tenants are involved.</exception>
-    public static ReadOnlyMemory<byte>[] Plan(string cachePrefix, string prefix, byte[] encoded, NodeContext context)
+    public static ReadOnlyMemory<byte>[] Plan(string cachePrefix, string prefix, byte[] encoded, NodeContext context, PrefixCleaner cleaner)
     {
         // The tenant may also have plain entries whose keys begin like those of objects.
         ReadOnlyMemory<byte>[] prefixes =
@@ -26,11 +28,11 @@ internal static class TenantClears
             && TenantKeys.FindObjectPrefix(name, prefix) is { } objects
                 ? [encoded, Encoding.UTF8.GetBytes(objects)]
                 : [encoded];
-        var cleared = context.Store.Cleared;
-        if (cleared.Count + prefixes.Count(one => !cleared.Contains(one.ToArray())) > ClearedPrefixes.Maximum)
+        if (!cleaner.HasRoomFor(prefixes))
         {
-            var (tenant, count) = cleared
-                .Prefixes.CountBy(static one => TenantKeys.NameIn(Encoding.UTF8.GetString(one)) ?? "")
+            var (tenant, count) = context
+                .Store.Cleared.Since(0, ClearKinds.Prefixes)
+                .CountBy(static one => TenantKeys.NameIn(Encoding.UTF8.GetString(one.Clear.Prefix.Span)) ?? "")
                 .DefaultIfEmpty()
                 .MaxBy(static one => one.Value);
             if (!string.IsNullOrEmpty(tenant) || prefixes.Length > 1)

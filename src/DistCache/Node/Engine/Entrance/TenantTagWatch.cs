@@ -11,7 +11,7 @@ namespace DistCache.Engine;
 internal sealed class TenantTagWatch(NodeContext context)
 {
     /// <summary>This many new tags in a window, from all members together, limit the life of every tagged object to ten hours.</summary>
-    private const int ManyTags = RemovedTags.Maximum / 10;
+    private const int ManyTags = RemovedTags.Minimum / 10;
 
     /// <summary>Fewer tags from one member say nothing about the other members.</summary>
     private const int MinimumSample = 100;
@@ -44,7 +44,7 @@ internal sealed class TenantTagWatch(NodeContext context)
 
         if (warns)
         {
-            Log.TenantRemovesManyTags(context.Logger, tenant, tags, RemovedTags.Maximum);
+            Log.TenantRemovesManyTags(context.Logger, tenant, tags, RemovedTags.Minimum);
         }
     }
 }

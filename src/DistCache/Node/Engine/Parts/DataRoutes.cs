@@ -38,7 +38,7 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
         router.AddAwaited<CommitCopyRequest>((from, copies) => commits.HandleAsync(Sender(from), copies), guards.SenderIsNotStale);
         router.Add<VersionsRequest>((_, versions) => commits.Handle(versions), guards.SenderIsNotStale, guards.DataIsValid);
         router.Add<ClearRequest>((_, clear) => data.Cleaner.Handle(clear), guards.SenderIsNotStale);
-        router.Add<ClearedRequest>((_, cleared) => data.Cleaner.Handle(cleared), guards.SenderIsNotStale);
+        router.Add<ClearedRequest>((from, cleared) => data.Cleaner.Handle(from, cleared), guards.SenderIsNotStale);
     }
 
     private void AddLeases(RequestRouter router)

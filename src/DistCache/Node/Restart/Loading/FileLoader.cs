@@ -268,7 +268,10 @@ internal sealed class FileLoader(
             IgnoresForgotten = settings.LoadsAtOnce || saved.IsBackup,
             OlderSetsEnd = older.Max(static other => (ulong?)other.End) ?? 0,
         };
-        using var reader = new SetReader(saved, folder.Disk, context.Store, restorer, cleaner, (ulong)context.Random.NextInt64());
+        using var reader = new SetReader(saved, folder.Disk, context.Store, restorer, cleaner, (ulong)context.Random.NextInt64())
+        {
+            AgedUntil = keeper.View.IsAnyOpen ? context.Clock.Current : saved.End,
+        };
         (_reader, _hasRead, set.Stage) = (reader, true, LoadStage.Reading);
         Publish();
         Log.ReadingSavedEntries(

@@ -40,7 +40,7 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Entr
     private readonly Queue<(ReadOnlyMemory<byte> Key, EntryInfo Info, ReadOnlyMemory<byte> Value)> _prefetched = new();
 
     /// <summary>A log may have more clears than a node can remember, and each of them must keep its entries out.</summary>
-    private readonly ClearedPrefixes _cleared = new(lifetime: 0, maximum: int.MaxValue);
+    private readonly ClearedPrefixes _cleared = new(lifetime: long.MaxValue);
     private RecencyRestorer? _recency;
     private bool _skipsRecency;
     private long _bytesRead;
@@ -49,6 +49,9 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Entr
     private long _position;
     private long? _postponedFrom;
     private bool _isSecondPass;
+
+    /// <summary>The clock up to which the set's clears have aged: the present if the cluster runs, and otherwise the set's end.</summary>
+    public ulong AgedUntil { get; init; } = set.End;
 
     public long Bytes => set.Bytes;
 
@@ -60,7 +63,7 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Entr
         await IndexAsync(cancellationToken).ConfigureAwait(false);
 
         // A removed tag concerns objects on all nodes, so all must know it before any of them can get such an object from here.
-        await cleaner.RestoreAsync(_cleared.Since(0).Select(static clear => clear.Clear), cancellationToken).ConfigureAwait(false);
+        await cleaner.RestoreAsync(_cleared.Since(0).Select(clear => WithAge(clear.Clear)), cancellationToken).ConfigureAwait(false);
         _recency = store.RestoreRecency();
         try
         {
@@ -78,6 +81,18 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Entr
     }
 
     public void Dispose() => _latest.Dispose();
+
+    /// <summary>
+    /// Files have no ages. Below the horizon, a clear concerns no files that can still be loaded, so its age follows from its
+    /// version. A later clear gets its full lifetime again, as a tombstone does.
+    /// </summary>
+    private PrefixClear WithAge(PrefixClear clear) =>
+        clear.Version.Clock < Math.Min(set.Horizon, AgedUntil) && !RemovedTags.IsRecord(clear.Prefix.Span)
+            ? clear with
+            {
+                AgeMilliseconds = (long)HybridClock.ToDuration(AgedUntil - clear.Version.Clock).TotalMilliseconds,
+            }
+            : clear;
 
     private async Task IndexAsync(CancellationToken cancellationToken)
     {

@@ -29,6 +29,9 @@ internal sealed class Roster
 
     public IReadOnlyList<RosterEntry> Entries => _entries.Values;
 
+    /// <summary>The entries that fit into a message. A merge can add more, until the next <c>Follow</c>.</summary>
+    public IEnumerable<RosterEntry> Reported => Entries.Except(Surplus());
+
     /// <summary>
     /// The highest clock of a removal whose tombstone may be gone. A set that ends before the horizon must not be loaded, because it could
     /// restore removed entries.
@@ -126,18 +129,7 @@ internal sealed class Roster
             RaiseHorizon(entry.LastSeen + 1);
         }
 
-        // Only a node that crashes again and again, or hundreds of members that are away, fill the roster.
-        foreach (
-            var entry in Entries
-                .Where(static entry => !entry.IsRunning)
-                .OrderBy(static entry => (entry.State == FileSetState.Needed, entry.LastSeen))
-                .Take(_entries.Count - RosterReport.MaximumSets)
-                .ToArray()
-        )
-        {
-            _entries.Remove(entry.Set);
-        }
-
+        Remove(Surplus().Contains);
         Remove(entry => !entry.IsRunning && entry.LastSeen < Horizon);
     }
 
@@ -187,6 +179,15 @@ internal sealed class Roster
                 MustLoad = earlier.MustLoad || later.MustLoad,
             };
     }
+
+    /// <summary>Only a node that crashes again and again, or hundreds of members that are away, fill the roster.</summary>
+    private HashSet<RosterEntry> Surplus() =>
+        [
+            .. Entries
+                .Where(static entry => !entry.IsRunning)
+                .OrderBy(static entry => (entry.State == FileSetState.Needed, entry.LastSeen))
+                .Take(_entries.Count - RosterReport.MaximumSets),
+        ];
 
     private void AddAll(IEnumerable<RosterEntry> entries)
     {

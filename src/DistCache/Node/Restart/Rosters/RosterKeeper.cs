@@ -210,7 +210,7 @@ internal sealed class RosterKeeper(NodeContext context, RestartSettings settings
                 _report?.Number ?? 0,
                 _isAnnounced ? Set : 0,
                 _roster.Horizon,
-                [.. _roster.Entries],
+                [.. _roster.Reported],
                 _found
             )
             {
@@ -395,7 +395,7 @@ internal sealed class RosterKeeper(NodeContext context, RestartSettings settings
     {
         _roster.ResetWrongClocks(context.Clock.IsTooFarAhead);
         _roster.RaiseForgotten(context.Store.Forgotten is { } forgotten ? ShapeClocks.From(forgotten.HighestOf) : default);
-        _roster.RaiseHorizon(context.Store.HighestConfirmed);
+        _roster.RaiseHorizon(Math.Max(context.Store.HighestConfirmed, context.Store.Cleared.DroppedClock));
         if (_runTime >= settings.MaximumAbsence)
         {
             // Tombstones and cleared prefixes of this run have begun to expire.

@@ -431,8 +431,7 @@ internal sealed class Evictor(
         _memory.Chunk(source)[.._memory.Header(source).Shape.TotalBytes].CopyTo(_memory.Chunk(target));
         lists.Relocate(target, sizeClass);
         index.Replace(index.HashOf(target), source, target);
-        ref var info = ref _memory.Info(_memory.PageOf(target));
-        info.EarliestDue = Math.Min(info.EarliestDue, _memory.Info(_memory.PageOf(source)).EarliestDue);
+        state.Due.Lower(_memory.PageOf(target), _memory.Info(_memory.PageOf(source)).EarliestDue);
         slabs.Free(source);
     }
 }

@@ -13,18 +13,20 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     /// <summary>Replicas of entries that another node has accepted leave only an eighth of the budget free.</summary>
     private const int PartForOthersBesideCopies = 8;
 
-    /// <summary>Pinned entries are never evicted, so together they may take at most this share of the budget.</summary>
+    /// <summary>Pinned entries are never evicted, so a new one is rejected if together they take this share of the budget.</summary>
     private const int PinnedPercent = 10;
 
     /// <summary>
-    /// The limit for irreplaceable entries is lower, which leaves capacity for the pinned entries that are needed to process them.
+    /// Irreplaceable entries count towards that limit only up to this share, which leaves capacity for the pinned entries that are needed
+    /// to process them.
     /// </summary>
     private const int IrreplaceablePercent = 9;
 
-    /// <summary>
-    /// The limit for new irreplaceable entries leaves capacity for a failover: if one of three nodes fails, the other two hold 50 % more.
-    /// </summary>
+    /// <summary>The limit for new irreplaceable entries is lower.</summary>
     private const int NewIrreplaceablePercent = 5;
+
+    /// <summary>Pinned entries that were already acknowledged have room even if the cluster shrinks to a quarter.</summary>
+    private const int AcknowledgedPinnedPercent = 40;
 
     /// <summary>
     /// Before anything is evicted for a value above a sixteenth of the budget, the writer checks that the value fits beside the protected
@@ -43,6 +45,8 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     /// lock, a shard's lock, the pool's lock.
     /// </summary>
     private readonly Lock _gatherLock = new();
+
+    private readonly long _reserveBytes = eviction == Eviction.None ? state.SizeLimit / PartForOthers : 0;
 
     private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -65,6 +69,7 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     public bool Admits(in EntryWrite write, Admission admission, ref long addedBytes)
     {
         var shard = state.ShardOf(write.KeyHash);
+        state.Dead.ReclaimFor(write.TotalBytes, _reserveBytes + addedBytes, Now);
         var isAdmitted =
             write.TotalBytes <= state.MaximumEntryBytes
             && Fits(shard, write, admission, addedBytes)
@@ -81,7 +86,8 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     private ApplyOutcome ApplyIfItFits(ref EntryWrite write, Admission admission)
     {
         write.IsRestored = admission == Admission.Restored;
-        var shard = state.ShardOf(write.KeyHash);
+        var (shard, now) = (state.ShardOf(write.KeyHash), Now);
+        state.Dead.ReclaimFor(write.TotalBytes, _reserveBytes, now);
         if (write.TotalBytes > state.MaximumEntryBytes || (!write.Info.IsTombstone && !Fits(shard, write, admission)))
         {
             return shard.IsSuperseded(ref write, Now) ? write.Outcome : ApplyOutcome.TooLarge;
@@ -90,7 +96,7 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
         var reclaimer = new MemoryReclaimer(state);
         if (write.TotalBytes <= state.Classes.LargestChunkBytes)
         {
-            while (!TryApply(shard, ref write, reclaimer) && MayTryAgain(shard, ref write, admission, ref reclaimer))
+            for (; !TryApply(shard, ref write, reclaimer, now) && MayTryAgain(shard, ref write, admission, ref reclaimer); now = Now)
             {
                 reclaimer.Wait();
             }
@@ -175,7 +181,7 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
         if (eviction == Eviction.None && admission != Admission.Restored && !KeySpaces.Has(write.Key, KeyTraits.AdmittedWhenFull))
         {
             var reserve = state.SizeLimit / (admission == Admission.New ? PartForOthers : PartForOthersBesideCopies);
-            var free = state.SizeLimit - reserve - state.Pool.ChargedBytes;
+            var free = state.Pool.FreeBytes - reserve;
             free += free < write.TotalBytes + promisedBytes ? state.Shards.Sum(static one => one.Store.Evictor.BorrowedBytes) : 0;
             reclaimer = Math.Min(reclaimer, free);
         }
@@ -197,26 +203,26 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     {
         if (KeySpaces.Has(key, KeyTraits.NeverEvicted))
         {
-            return (state.SizeLimit * PinnedPercentFor(key, admission) / 100) - state.PinnedBytes;
+            return PinnedLimitFor(key, admission) - state.PinnedBytes;
         }
 
         return admission == Admission.New && KeySpaces.Has(key, KeyTraits.Capped) ? state.Capped.QuotaFor(value) : long.MaxValue;
     }
 
-    private static int PinnedPercentFor(ReadOnlySpan<byte> key, Admission admission)
+    private long PinnedLimitFor(ReadOnlySpan<byte> key, Admission admission)
     {
-        if (!KeySpaces.Has(key, KeyTraits.Irreplaceable))
-        {
-            return PinnedPercent;
-        }
+        var isIrreplaceable = KeySpaces.Has(key, KeyTraits.Irreplaceable);
+        return admission != Admission.New ? Share(AcknowledgedPinnedPercent + (isIrreplaceable ? 0 : PinnedPercent - IrreplaceablePercent))
+            : isIrreplaceable ? Share(NewIrreplaceablePercent)
+            : Share(PinnedPercent) + Math.Max(0, state.IrreplaceableBytes - Share(IrreplaceablePercent));
 
-        return admission == Admission.New ? NewIrreplaceablePercent : IrreplaceablePercent;
+        long Share(int percent) => state.SizeLimit * percent / 100;
     }
 
     /// <summary>Returns false if the shard needs memory and nothing can be evicted now.</summary>
-    private bool TryApply(Shard shard, ref EntryWrite write, in MemoryReclaimer reclaimer)
+    private bool TryApply(Shard shard, ref EntryWrite write, in MemoryReclaimer reclaimer, long now)
     {
-        while (!shard.TryApply(ref write, Now))
+        while (!shard.TryApply(ref write, now))
         {
             if (!reclaimer.TryMake())
             {
@@ -240,7 +246,7 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
             }
 
             LargeEntries.Write(state.Pool.Memory, write);
-            return TryApply(shard, ref write, reclaimer);
+            return TryApply(shard, ref write, reclaimer, Now);
         }
         finally
         {

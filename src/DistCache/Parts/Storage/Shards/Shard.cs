@@ -23,7 +23,8 @@ internal sealed class Shard
         Store = new ShardEntries(state, number, baseBuckets, eviction, Counters, _notes);
         _index = Store.Index;
         _pins = new PagePins(Lock, state.Pool);
-        Scan = new StoreScan(Lock, Store, _pins, _memory);
+        Cleared = new ClearedScan(state, Lock, Store);
+        Scan = new StoreScan(Lock, Store, Cleared, _pins, _memory);
         Cold = new ColdValues(state, Lock, Store, _pins);
         Tier = new ShardTier(state, Lock, Store, Counters, Cold);
     }
@@ -38,6 +39,8 @@ internal sealed class Shard
     public ShardCounters Counters { get; } = new();
 
     public StoreScan Scan { get; }
+
+    public ClearedScan Cleared { get; }
 
     public ColdValues Cold { get; }
 
@@ -194,9 +197,9 @@ internal sealed class Shard
     }
 
     /// <summary>Frees the pages that sparse size classes do not need. The lock is held for one page at a time.</summary>
-    public void Compact()
+    public void Compact(long maximumPages = long.MaxValue)
     {
-        for (var isMore = true; isMore; )
+        for (var isMore = true; isMore && maximumPages > 0; maximumPages--)
         {
             using var change = Lock.Change();
             isMore = Store.Evictor.TryCompact();

@@ -34,7 +34,7 @@ internal sealed class ShardTally(StoreState state, ShardEntries store, ShardCoun
                 && _largeBytes >= 0
                 && state.PinnedBytes >= 0
                 && state.Capped.Bytes >= 0
-                && state.IrreplaceableCount >= 0,
+                && state.IrreplaceableBytes >= 0,
             "An entry gives back no more bytes than it was counted with."
         );
         Invariants.Assert(
@@ -73,8 +73,7 @@ internal sealed class ShardTally(StoreState state, ShardEntries store, ShardCoun
 
         if (sign > 0 && header.Shape.Expires)
         {
-            ref var page = ref _memory.Info(_memory.PageOf(handle));
-            page.EarliestDue = Math.Min(page.EarliestDue, store.Departures.LookedAtAgain(handle, now: 0));
+            state.Due.Lower(_memory.PageOf(handle), store.Departures.LookedAtAgain(handle, now: 0));
         }
 
         if (header.Shape.IsOnDisk)

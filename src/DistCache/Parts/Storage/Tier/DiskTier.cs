@@ -359,7 +359,9 @@ internal sealed class DiskTier : IDisposable
             freed < _batchBytes
             && _capacity.MeasureResidentShare() > 1
             && Statistics.Entries > 0
-            && _state.Shards.MaxBy(static shard => shard.Tier.ResidentBytes)!.Tier.TryEvictResident(now)
+            && (
+                _state.Dead.TryReclaimPage(now) || _state.Shards.MaxBy(static shard => shard.Tier.ResidentBytes)!.Tier.TryEvictResident(now)
+            )
         )
         {
             freed += _state.Classes.PageBytes;

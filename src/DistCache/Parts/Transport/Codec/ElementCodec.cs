@@ -64,13 +64,27 @@ internal static class ElementCodec
                 }
         );
 
-    /// <summary>[[prefix, version], …]</summary>
+    /// <summary>[[prefix, version, age in ms unless it is 0], …]</summary>
     public static ref BodyWriter Write(this ref BodyWriter writer, IReadOnlyList<PrefixClear> clears) =>
-        ref writer.List(clears, static (ref writer, clear) => writer.Array(2).Write(clear.Prefix.Span).Write(clear.Version));
+        ref writer.List(clears, static (ref writer, clear) =>
+        {
+            writer.Array(clear.AgeMilliseconds > 0 ? 3 : 2).Write(clear.Prefix.Span).Write(clear.Version);
+            if (clear.AgeMilliseconds > 0)
+            {
+                writer.Write(clear.AgeMilliseconds);
+            }
+        });
 
     public static IReadOnlyList<PrefixClear> ReadClears(this ref BodyReader reader) =>
         reader.ReadList(
-            static (ref reader) => reader.ReadArray(static (ref fields) => new PrefixClear(fields.ReadKey(), fields.ReadVersion()))
+            static (ref reader) =>
+                reader.ReadArray(
+                    static (ref fields) =>
+                        new PrefixClear(fields.ReadKey(), fields.ReadVersion())
+                        {
+                            AgeMilliseconds = fields.HasOptional(MessagePackType.Integer) ? fields.ReadInt64() : 0,
+                        }
+                )
         );
 
     /// <summary>Writes a reason for the peer's log. Reasons are normally short; a long reason is truncated.</summary>

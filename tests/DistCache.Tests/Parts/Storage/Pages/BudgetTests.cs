@@ -108,7 +108,7 @@ internal sealed class BudgetTests
 
         Assert.That(shard.Store.WantsPage, "the budget is used up");
         Assert.That(state.Shards[1].Store.Count, Is.GreaterThan(1_000), "whose pages become idle");
-        state.Shards[1].Scan.RemoveWhere(static (_, _) => true);
+        state.Shards[1].Scan.RemoveAll();
         var evicted = tier.Statistics.EvictedForSize;
         new MemoryReclaimer(state).MakeForTablesOf(shard);
         Assert.That(tier.Statistics.EvictedForSize, Is.EqualTo(evicted));

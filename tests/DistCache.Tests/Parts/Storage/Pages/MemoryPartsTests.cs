@@ -263,7 +263,7 @@ internal sealed class MemoryPartsTests
 
         var visitor = new HoldCounter(shardLock);
         var position = 0UL;
-        var visit = new StoreScan(shardLock, store, new PagePins(shardLock, state.Pool), state.Pool.Memory);
+        var visit = new StoreScan(shardLock, store, state.Shards[0].Cleared, new PagePins(shardLock, state.Pool), state.Pool.Memory);
         Assert.That(visit.Show(SlotSet.All(), ref position, visitor, 0));
         Assert.That(visitor.EntriesOfHolds.Sum(), Is.EqualTo(1_000));
         Assert.That(visitor.EntriesOfHolds, Is.All.InRange(1, most));

@@ -1,6 +1,5 @@
 using DistCache.Entries;
 using DistCache.Storage;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DistCache.Tests.Storage;
 
@@ -37,7 +36,7 @@ internal sealed class PageScanTests
         var page = DuePage(out var owner);
         Assert.That(Sweep(1 - owner, page), Is.False);
         Assert.That((_tier.Statistics.Expired, _tier.Statistics.Entries), Is.EqualTo((0L, 1L)));
-        Assert.That(Sweep(owner, page), Is.False, "nothing is left in it");
+        Assert.That(Sweep(owner, page), Is.True);
         Assert.That((_tier.Statistics.Expired, _tier.Statistics.Entries), Is.EqualTo((1L, 0L)));
     }
 
@@ -73,9 +72,6 @@ internal sealed class PageScanTests
         return page;
     }
 
-    private bool Sweep(int shard, int page)
-    {
-        using var scanner = new ExpirationScanner(_tier, _tier.Memory!, new ManualTime(), NullLogger.Instance);
-        return scanner.SweepPage(_tier.Memory!.Shards[shard], page, Due, Due);
-    }
+    private bool Sweep(int shard, int page) =>
+        PageSweep.Run(_tier.Memory!.Pool.Memory, _tier.Memory.Shards[shard], page, Due, Due).FreedBytes > 0;
 }

@@ -181,6 +181,8 @@ internal static class SampleMessages
         yield return new ClearRequest([new PrefixClear(Bytes("key:"), Version), new PrefixClear(default, default)]);
         yield return new ClearedRequest(3);
         yield return new ClearedRequest(3) { Lease = new(Identity, Identity with { Incarnation = 5 }, 184) };
+        yield return new ClearRequest([new PrefixClear(Bytes("key:"), Version) { AgeMilliseconds = 70_000 }]);
+        yield return new ClearedRequest(3) { TakesAll = true };
         yield return new ClearRequest([]) { LeaseOf = Identity };
         yield return new PublishRequest(Identity, 1L << 40, Bytes("channel"), Bytes("message"));
         yield return new KeysChangedRequest(Identity, 1L << 40, [Bytes("key"), default], [Bytes("prefix")]);
@@ -286,6 +288,7 @@ internal static class SampleMessages
         yield return new LeaseReply(uint.MaxValue, ulong.MaxValue, Drops: 7, Milliseconds: 1);
         yield return new LeaseReply(1, 1, Drops: 0, Milliseconds: 1) { ReplicaSession = ulong.MaxValue };
         yield return ClearReply.Instance;
+        yield return new ClearReply { TagDigest = ulong.MaxValue, IsLearning = true };
         yield return new ClearReply { LeaseMilliseconds = 12 };
         yield return new ClearedReply([], 4) { IsLast = true };
         yield return new ClearedReply([new PrefixClear(Bytes("key:"), Version)], 4);

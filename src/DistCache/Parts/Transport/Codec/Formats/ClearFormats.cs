@@ -26,13 +26,22 @@ internal static class ClearFormats
             MessageKind.ClearReply,
             write: (ref writer, reply) =>
             {
-                if (reply.LeaseMilliseconds is { } left)
+                if (reply.TagDigest is { } digest)
+                {
+                    writer.OrNil(reply.LeaseMilliseconds).Write(digest).Flag(reply.IsLearning);
+                }
+                else if (reply.LeaseMilliseconds is { } left)
                 {
                     writer.Write(left);
                 }
             },
             read: (ref reader) =>
-                reader.HasOptional(MessagePackType.Integer) ? new() { LeaseMilliseconds = reader.ReadInt32() } : ClearReply.Instance
+                new()
+                {
+                    LeaseMilliseconds = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : null,
+                    TagDigest = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt64() : null,
+                    IsLearning = reader.ReadFlag(),
+                }
         ),
         MessageFormat.Request<ClearedRequest>(
             MessageKind.Cleared,
@@ -44,6 +53,10 @@ internal static class ClearFormats
                 {
                     writer.Write(lease.Milliseconds).Write(lease.Client).Write(lease.Server);
                 }
+                else if (request.TakesAll)
+                {
+                    writer.OrNil(null).Write(true);
+                }
             },
             read: (ref reader) =>
                 new(After: reader.ReadInt64())
@@ -51,6 +64,7 @@ internal static class ClearFormats
                     Lease = reader.HasOptional(MessagePackType.Integer)
                         ? new(Milliseconds: reader.ReadInt32(), Client: reader.ReadIdentity(), Server: reader.ReadIdentity())
                         : null,
+                    TakesAll = reader.ReadFlag(),
                 }
         ),
         MessageFormat.Reply<ClearedReply>(

@@ -7,12 +7,18 @@ namespace DistCache.Storage;
 /// <summary>
 /// Every few seconds, removes expired entries, compacts sparse pages, releases idle memory, and reports what was removed. So freeing memory
 /// does not depend on reads. There is no timer wheel: it would need two more links per entry, and a move for each renewal of a sliding
-/// expiration. Reads never return expired entries, so until the next sweep such entries only take memory.
+/// expiration. Reads never return expired entries, and a write that needs their memory earlier uses <see cref="DeadEntries"/>.
 /// </summary>
 internal sealed class ExpirationScanner(EntryStore store, StoreState state, TimeProvider time, ILogger logger) : IDisposable
 {
-    /// <summary>The number of entries that are removed before a shard's lock is released.</summary>
-    private const int Batch = 32;
+    /// <summary>
+    /// While memory is free, scans for cleared entries are spaced so that they check this many entries per sweep on average. A million
+    /// entries are then scanned about once a minute.
+    /// </summary>
+    private const int ScannedPerSweep = 80_000;
+
+    /// <summary>With less than this part of the memory free, each sweep removes the cleared entries.</summary>
+    private const int LowMemoryPart = 4;
 
     /// <summary>Dropped tombstones are logged at most once in this time.</summary>
     private static readonly TimeSpan DroppedLogInterval = TimeSpan.FromMinutes(10);
@@ -40,6 +46,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
     private readonly ITimer _timer = StartTimer(new(store), store.SweepTimers ?? time);
     private bool _isSweeping;
     private int _ticks;
+    private long _sweepsUntilScan;
     private long _sweptAt;
     private bool _hasWarnedOfSlot;
     private MemoryStatistics _counted;
@@ -66,15 +73,9 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         try
         {
             using var pin = _memory.Handle.Pin();
-
-            // Clears age by ticks, so a pause of the process does not count.
-            if (store.Cleared.Pass(Interlocked.Exchange(ref _ticks, 0) * (long)EntryStore.SweepInterval.TotalMilliseconds))
-            {
-                store.RemoveCleared();
-                store.Cleared.Forget();
-            }
-
+            AgeClears(Interlocked.Exchange(ref _ticks, 0));
             FreeMemory(now);
+            state.Dead.RenewCredit();
             Report(store.Statistics);
         }
         catch (ObjectDisposedException)
@@ -85,20 +86,6 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         {
             Volatile.Write(ref _isSweeping, false);
         }
-    }
-
-    /// <summary>
-    /// Removes up to one batch of expired entries, if the page may have entries that expire by <paramref name="until"/>. Returns true if
-    /// more may remain.
-    /// </summary>
-    public bool SweepPage(Shard shard, int page, long now, long until)
-    {
-        using var change = shard.Lock.Change();
-
-        // The page may belong to another shard by now. If it is still this shard's, it stays so while the lock is held.
-        var isMore = _memory.Info(page).MayBeDue(shard.Number, until) && SweepPageLocked(shard.Store.Departures, page, now);
-        shard.Store.Departures.LeaveTombstones(now);
-        return isMore;
     }
 
     /// <summary>
@@ -125,6 +112,21 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         }
     }
 
+    /// <summary>Clears age by ticks, so a pause of the process does not count.</summary>
+    private void AgeClears(int ticks)
+    {
+        var (cleared, scanned) = (state.Cleared, state.Shards.Min(static shard => shard.Cleared.Scanned));
+        _sweepsUntilScan -= ticks;
+        var isUrgent = cleared.Count > ClearedPrefixes.Maximum || state.Pool.FreeBytes < state.SizeLimit / LowMemoryPart;
+        if (scanned < cleared.LastPrefixNumber && (isUrgent || _sweepsUntilScan <= 0))
+        {
+            scanned = state.RemoveCleared();
+            _sweepsUntilScan = store.Statistics.Entries / ScannedPerSweep;
+        }
+
+        cleared.Pass(ticks * (long)EntryStore.SweepInterval.TotalMilliseconds, scanned);
+    }
+
     private void FreeMemory(long now)
     {
         // The pages' due times come from this clock. If it was set back, check every page that has expiring entries.
@@ -134,9 +136,14 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         for (var page = _memory.Geometry.FirstPage; page < pages; page++)
         {
             var owner = _memory.Info(page).Shard;
-            while (_memory.Info(page).MayBeDue(owner, until) && SweepPage(state.Shards[owner], page, now, until)) { }
+            if (_memory.Info(page).MayBeDue(owner, until))
+            {
+                PageSweep.Run(_memory, state.Shards[owner], page, now, until);
+            }
         }
 
+        // This search corrects the times of the swept pages, so that no write has to.
+        state.Due.Find(now, maximumGroups: pages);
         foreach (var shard in state.Shards)
         {
             using (shard.Lock.Change())
@@ -154,43 +161,6 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         {
             state.Pool.Trim();
         }
-    }
-
-    private bool SweepPageLocked(EntryRemoval removal, int page, long now)
-    {
-        ref var info = ref _memory.Info(page);
-        var earliest = long.MaxValue;
-        var removed = 0;
-        for (var unit = 0; unit < info.FirstUnused; unit += info.ChunkUnits)
-        {
-            var handle = _memory.HandleOf(page, unit);
-            if (_memory.Header(handle).Shape is { IsFree: true } or { Expires: false })
-            {
-                continue;
-            }
-
-            var isLast = info.Live == 1;
-            if (!removal.ExpireIfDue(handle, now))
-            {
-                earliest = Math.Min(earliest, removal.LookedAtAgain(handle, now));
-                continue;
-            }
-
-            if (isLast)
-            {
-                // After its last entry was removed, the page has returned to the pool. Another shard may already be using it.
-                return false;
-            }
-
-            removed++;
-            if (removed == Batch)
-            {
-                return true;
-            }
-        }
-
-        info.EarliestDue = earliest;
-        return false;
     }
 
     private void Report(in MemoryStatistics now)

@@ -15,8 +15,7 @@ namespace DistCache.Replication;
 /// clock is above that version.</item>
 /// <item>This node sends each member the prefix, with a version above all these clocks. From then on the member neither serves nor accepts
 /// an older entry with the prefix.</item>
-/// <item>Every member that knows of the clear resends it every second to a member that has not confirmed it. A joining node first asks the
-/// members for their clears.</item>
+/// <item>A member that has missed the clear gets it through the <see cref="ClearExchange"/>.</item>
 /// </list>
 /// An unresponsive client is awaited only until its <see cref="ClearLease"/> has ended.
 /// </summary>
@@ -30,25 +29,13 @@ internal sealed class PrefixCleaner(
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    /// <summary>A starting node waits this long for stalled owners. By then they have answered, or are about to be declared dead.</summary>
-    private static readonly TimeSpan MaximumLearningTime = TimeSpan.FromSeconds(10);
-
-    /// <summary>During a back-off, the transport immediately fails requests with the previous timeout error.</summary>
-    private static readonly BackOff LearningPauses = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromMilliseconds(50));
-
-    /// <summary>A batch of this size fits into a message of the data channel, even with one more prefix of maximum length.</summary>
-    private const int BatchBytes = 48 << 10;
-
-    /// <summary>The maximum size of a clear, without its prefix.</summary>
-    private const int ClearBytes = 24;
-
     private static readonly PeerFault NoLease = new(FaultKind.Failed, "This server is starting, or is not the one that was asked.");
 
+    /// <summary>Makes the check of the limit and the clear one step, for the callers of this node.</summary>
+    private readonly Lock _lock = new();
+    private readonly ClearExchange _exchange = new(context);
     private readonly GrantedClearLeases _granted = new(context.Routing, context.Time);
     private volatile bool _hasLearned;
-
-    /// <summary>For each member, the number up to which it has confirmed all clears.</summary>
-    private Dictionary<NodeIdentity, long> _confirmed = [];
 
     /// <summary>Set when a client loses its last server. The first read after it has found one starts the task.</summary>
     private volatile Lazy<Task>? _catchUp;
@@ -61,52 +48,57 @@ internal sealed class PrefixCleaner(
 
     public GrantedClearLeases GrantedLeases => _granted;
 
+    /// <summary>Releases up to 0.7 keep covered prefixes. Beside them this node does too, so that it reaches the limit with them.</summary>
+    private bool ReplacesCovered => !_exchange.OlderMembers.Any();
+
     public void Start()
     {
-        lease.Learned += clears => Handle(new ClearRequest(clears));
-        context.Tasks.RepeatAsync(nameof(PrefixCleaner), Interval, TellAllAsync).Forget();
+        lease.Learned += Apply;
+        context.Tasks.RepeatAsync(nameof(PrefixCleaner), Interval, () => _exchange.ResendAsync(_hasLearned)).Forget();
     }
+
+    /// <inheritdoc cref="ClearedPrefixes.HasRoomFor"/>
+    public bool HasRoomFor(IEnumerable<ReadOnlyMemory<byte>> prefixes) => context.Store.Cleared.HasRoomFor(prefixes, ReplacesCovered);
 
     /// <summary>Removes what was acknowledged before the call. Returns the members that have not confirmed it in time.</summary>
     public Task<IReadOnlyList<Member>> ClearAsync(ReadOnlyMemory<byte> prefix, CancellationToken cancellationToken) =>
         ClearAsync([prefix], cancellationToken);
 
     /// <summary>Clears several prefixes or tags. Returns the members that have not confirmed that in time.</summary>
+    /// <exception cref="InvalidOperationException">The limit of cleared prefixes is reached.</exception>
     public async Task<IReadOnlyList<Member>> ClearAsync(IEnumerable<ReadOnlyMemory<byte>> prefixes, CancellationToken cancellationToken)
     {
         await order.WaitForAllAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
         await AskAllAsync(new ClearRequest([]), cancellationToken).ConfigureAwait(false);
         var version = new EntryVersion(context.Clock.Next(), context.Routing.Current.Origin);
         HashSet<Member> unresponsive = [];
-        foreach (var batch in InBatches(prefixes.Select(prefix => new PrefixClear(prefix, version)), static clear => clear.Prefix))
+        var pages = ClearPage.Split(prefixes.Select(prefix => new NumberedClear(0, new(prefix, version))), 0);
+        foreach (var page in pages.Where(static page => page.Clears.Count > 0))
         {
-            batch.ForEach(clear => Apply(clear));
-            unresponsive.UnionWith(await AskAllAsync(new ClearRequest(batch), cancellationToken).ConfigureAwait(false));
+            ApplyForCaller(page.Clears);
+            unresponsive.UnionWith(await AskAllAsync(new ClearRequest(page.Clears), cancellationToken).ConfigureAwait(false));
         }
 
         return [.. unresponsive];
     }
 
     /// <summary>
-    /// Applies clears that an earlier run saved, here and on all members. If there are more prefixes than a node can remember, the latest
-    /// are kept. A member that does not answer gets the clears later.
+    /// Applies clears that an earlier run saved, here and on all members. A member that does not answer gets the clears later.
     /// </summary>
     public async Task RestoreAsync(IEnumerable<PrefixClear> saved, CancellationToken cancellationToken)
     {
-        List<PrefixClear> restored = [];
-        foreach (var clear in saved.OrderByDescending(static clear => clear.Version))
+        var lifetime = context.Replication.TombstoneLifetime.TotalMilliseconds;
+        PrefixClear[] clears = [.. saved.Where(clear => clear.AgeMilliseconds < lifetime)];
+        if (clears.Length == 0)
         {
-            if (!context.Store.Cleared.IsFull || RemovedTags.IsRecord(clear.Prefix.Span))
-            {
-                Apply(clear);
-                restored.Add(clear);
-            }
+            return;
         }
 
-        foreach (var batch in InBatches(restored, static clear => clear.Prefix))
-        {
-            await AskAllAsync(new ClearRequest(batch), cancellationToken).ConfigureAwait(false);
-        }
+        Apply(clears);
+        await _exchange.TellAllAsync(isUrgent: true, cancellationToken).ConfigureAwait(false);
+
+        // This waits until the leases of unresponsive clients have ended.
+        await AskAllAsync(new ClearRequest([clears[^1]]), cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Asks the other servers what was cleared, before this node answers its first caller.</summary>
@@ -114,7 +106,7 @@ internal sealed class PrefixCleaner(
     {
         context.Routing.RoutingChanged += NoteLackOfServers;
         NoteLackOfServers();
-        await LearnFromServersAsync(cancellationToken).ConfigureAwait(false);
+        await _exchange.LearnAsync(Apply, cancellationToken).ConfigureAwait(false);
         _hasLearned = true;
         context.Routing.RoutingChanged += lease.FollowServers;
         lease.FollowServers();
@@ -131,15 +123,16 @@ internal sealed class PrefixCleaner(
 
     public ClearReply Handle(ClearRequest request)
     {
-        foreach (var clear in request.Clears)
+        Apply(request.Clears);
+        return new ClearReply
         {
-            Apply(clear);
-        }
-
-        return request.LeaseOf is { } client ? new ClearReply { LeaseMilliseconds = _granted.RemainingOf(client) } : ClearReply.Instance;
+            LeaseMilliseconds = request.LeaseOf is { } client ? _granted.RemainingOf(client) : null,
+            TagDigest = request.Clears.Count > 0 ? context.Store.Cleared.ReadTagDigest().Digest : null,
+            IsLearning = request.Clears.Count > 0 && _exchange.IsLearning,
+        };
     }
 
-    public PeerReply Handle(ClearedRequest request)
+    public PeerReply Handle(NodeIdentity from, ClearedRequest request)
     {
         if (request.Lease is { } terms)
         {
@@ -150,46 +143,47 @@ internal sealed class PrefixCleaner(
             }
         }
 
-        var all = context.Store.Cleared.Since(request.After);
-        var next = InBatches(all, static clear => clear.Clear.Prefix).FirstOrDefault();
-        return next is null
-            ? new ClearedReply([], request.After)
-            : new ClearedReply([.. next.Select(static clear => clear.Clear)], next[^1].Number)
-            {
-                IsLast = request.Lease is not null && next.Count == all.Count,
-            };
+        var page = _exchange.PageFor(from, request);
+        return new ClearedReply(page.Clears, page.Last) { IsLast = (request.Lease is not null || request.TakesAll) && page.IsLast };
     }
 
-    private static IEnumerable<List<T>> InBatches<T>(IEnumerable<T> clears, Func<T, ReadOnlyMemory<byte>> prefixOf)
+    private void ApplyForCaller(IReadOnlyList<PrefixClear> clears)
     {
-        List<T> batch = [];
-        var bytes = 0;
+        var replacesCovered = ReplacesCovered;
+        bool[] areNews;
+        lock (_lock)
+        {
+            areNews = context.Store.Cleared.HasRoomFor(clears.Select(static clear => clear.Prefix), replacesCovered)
+                ? [.. clears.Select(clear => context.Store.Clear(clear, replacesCovered))]
+                : throw new InvalidOperationException(
+                    $"{ClearedPrefixes.Maximum} different prefixes were cleared within {context.Replication.TombstoneLifetime} "
+                        + "(Replication.TombstoneLifetime), which is as many as a node remembers. "
+                        + "Clear a shorter prefix that they have in common."
+                        + (replacesCovered ? "" : " That works when all members run release 0.8 or later.")
+                );
+        }
+
+        for (var i = 0; i < clears.Count; i++)
+        {
+            Announce(clears[i], areNews[i]);
+        }
+    }
+
+    private void Apply(IReadOnlyList<PrefixClear> clears)
+    {
+        var replacesCovered = clears.Count > 0 && ReplacesCovered;
         foreach (var clear in clears)
         {
-            batch.Add(clear);
-            bytes += prefixOf(clear).Length + ClearBytes;
-            if (bytes >= BatchBytes)
-            {
-                yield return batch;
-                (batch, bytes) = ([], 0);
-            }
-        }
-
-        if (batch.Count > 0)
-        {
-            yield return batch;
+            Announce(clear, context.Store.Clear(clear, replacesCovered));
         }
     }
 
-    private void Apply(in PrefixClear clear)
+    private void Announce(in PrefixClear clear, bool isNews)
     {
         if (RemovedTags.IsRecord(clear.Prefix.Span))
         {
-            context.Store.Clear(clear);
             return;
         }
-
-        var isNews = context.Store.Clear(clear);
 
         // Invalidate near cache entries and tickets after the store: until the store is cleared, a read may still return an entry with the
         // prefix. Do so for a known clear too, since another thread may be between the two steps.
@@ -204,47 +198,15 @@ internal sealed class PrefixCleaner(
     {
         if (context.Routing.Current.LacksServers)
         {
-            _catchUp = new(() => LearnFromServersAsync(CancellationToken.None));
+            _catchUp = new(() => _exchange.LearnAsync(Apply, CancellationToken.None));
         }
-    }
-
-    /// <summary>
-    /// Asks all servers, and again while the owners of the slots only time out. A missing reply does not mean that no tag was removed, and
-    /// a server that has only just joined may know no more than this node.
-    /// </summary>
-    private Task LearnFromServersAsync(CancellationToken cancellationToken)
-    {
-        return LearningPauses.RetryAsync(TryLearnAsync, MaximumLearningTime, context.Time, context.Random, cancellationToken);
-
-        async Task<bool> TryLearnAsync()
-        {
-            var servers = context.Routing.Current.OtherServers;
-            var faults = await Task.WhenAll(servers.Select(member => LearnAsync(member, cancellationToken))).ConfigureAwait(false);
-            PeerFault?[] ofOwners = [.. faults.Where((_, i) => servers[i].IsSettled)];
-            return ofOwners.Contains(null) || !ofOwners.Any(static fault => fault!.Kind == FaultKind.TimedOut);
-        }
-    }
-
-    /// <summary>Fetches the clears that a member knows. Returns the fault of a member that does not answer; it sends them later.</summary>
-    private async Task<PeerFault?> LearnAsync(Member member, CancellationToken cancellationToken)
-    {
-        var reply = await SendAsync(member, new ClearedRequest(0), cancellationToken).ConfigureAwait(false);
-        while (reply is ClearedReply { Clears.Count: > 0, Last: var last } cleared)
-        {
-            Handle(new ClearRequest(cleared.Clears));
-            reply.Release();
-            reply = await SendAsync(member, new ClearedRequest(last), cancellationToken).ConfigureAwait(false);
-        }
-
-        reply.Release();
-        return reply as PeerFault;
     }
 
     /// <summary>Returns the members that may still serve what the request clears.</summary>
     private async Task<IEnumerable<Member>> AskAllAsync(ClearRequest request, CancellationToken cancellationToken)
     {
         var others = context.Routing.Current.Others;
-        var replies = others.Select(member => SendAsync(member, request, cancellationToken)).ToArray();
+        var replies = others.Select(member => _exchange.SendAsync(member, request, cancellationToken)).ToArray();
         await Task.WhenAll(others.Select((member, i) => unresponsiveClients.WaitAsync(member, replies[i]))).ConfigureAwait(false);
         cancellationToken.ThrowIfCancellationRequested();
         if (request.Clears.Count == 0)
@@ -294,7 +256,7 @@ internal sealed class PrefixCleaner(
         async Task<int?> AskAsync(Member server) =>
             routing.IsSelf(server) ? Handle(question).LeaseMilliseconds
             : context.PeerClient.IsUsable(server)
-            && await SendAsync(server, question, cancellationToken).ConfigureAwait(false) is ClearReply reply
+            && await _exchange.SendAsync(server, question, cancellationToken).ConfigureAwait(false) is ClearReply reply
                 ? reply.LeaseMilliseconds
             : null;
     }
@@ -305,39 +267,4 @@ internal sealed class PrefixCleaner(
         && (
             reply is PeerFault { Kind: FaultKind.NotListening } || context.Routing.Current.View.Find(member.Name)?.State == MemberState.Left
         );
-
-    /// <summary>Sends each member the clears that it has not confirmed. A client leaves the other clients to the servers.</summary>
-    private async Task TellAllAsync()
-    {
-        if (context.Store.Cleared is not { IsEmpty: true, Tags.IsEmpty: true })
-        {
-            var routing = context.Routing.Current;
-            var receivers = routing.IsClient ? routing.OtherServers : routing.Others;
-            _confirmed = (await Task.WhenAll(receivers.Select(TellAsync)).ConfigureAwait(false)).ToDictionary();
-        }
-    }
-
-    /// <summary>Returns the number of the last clear that the member has confirmed.</summary>
-    private async Task<(NodeIdentity Member, long Confirmed)> TellAsync(Member member)
-    {
-        var confirmed = _confirmed.GetValueOrDefault(member.Record.Identity);
-        foreach (var batch in InBatches(context.Store.Cleared.Since(confirmed), static clear => clear.Clear.Prefix))
-        {
-            if (
-                await SendAsync(member, new ClearRequest([.. batch.Select(static clear => clear.Clear)]), context.Tasks.Stopping)
-                    .ConfigureAwait(false)
-                is not ClearReply
-            )
-            {
-                break;
-            }
-
-            confirmed = batch[^1].Number;
-        }
-
-        return (member.Record.Identity, confirmed);
-    }
-
-    private Task<PeerReply> SendAsync(Member member, PeerRequest request, CancellationToken cancellationToken) =>
-        context.PeerClient.SendAsync(member, request, context.Routing.Current, context.Replication.Timeout, cancellationToken).AsTask();
 }
