@@ -85,6 +85,7 @@ Console.Error.WriteLine(
       delay=1 pause=3              milliseconds of delay each way; seconds between events
       only=counter,lock            use only these features
 
+    memory growth takes only=TEXT and rounds=7. Its exit code is 1 if a ratio is above 2.
     memory tier takes folder=PATH and part=NAME. memory traces takes path=DIRECTORY.
     """
 );
