@@ -32,6 +32,8 @@ public sealed class FullTableScenarios
         Assert.That(TableOf(added).Count, Is.EqualTo(3 * ClearedPrefixes.Maximum));
         Assert.That(() => Clear(added, "more"), Throws.InvalidOperationException.With.Message.Contains("shorter prefix"));
         RemoveTags(added, 0, 1);
+        var forOldNewcomer = (ClearedReply)CacheOf(added).Engine.Data.Cleaner.Handle(new(NodeName.Parse("old"), 1), new ClearedRequest(0));
+        Assert.That(forOldNewcomer.Clears, Has.One.Items, "It gets only the tag, because it could not start with so many prefixes.");
 
         Assert.That(
             () => Clear(added, "user:"),

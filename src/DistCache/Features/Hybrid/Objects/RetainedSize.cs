@@ -24,7 +24,20 @@ internal static class RetainedSize
     public static long Of<T>(T value, long serializedBytes) =>
         !RuntimeHelpers.IsReferenceOrContainsReferences<T>() ? Unsafe.SizeOf<T>()
         : value is string text ? BytesOf(text)
-        : Math.Max(serializedBytes, Walk(value, LargestFactor * serializedBytes));
+        : Math.Max(serializedBytes, WalkOrZero(value, LargestFactor * serializedBytes));
+
+    private static long WalkOrZero(object? root, long limit)
+    {
+        try
+        {
+            return Walk(root, limit);
+        }
+        catch (Exception exception) when (exception is NotSupportedException or TypeLoadException or IOException or MemberAccessException)
+        {
+            // Native AOT may list a field without code to read it, and a field's assembly may be missing. Neither must fail a call.
+            return 0;
+        }
+    }
 
     private static long Walk(object? root, long limit)
     {
