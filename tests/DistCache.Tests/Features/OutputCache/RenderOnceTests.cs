@@ -227,10 +227,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
     [Test]
     public async Task Note_OfASlowRenderThatStoresItsPage_IsRemoved(CancellationToken token)
     {
-        _site.MaximumWait = TimeSpan.FromMilliseconds(500);
-        await StartAsync(token);
-        _ = GetAsync(0, token);
-        await Wait.UntilAsync(() => Render.OutcomeIn(ClaimEntry()) == RenderOutcome.Uncacheable);
+        await OutlastTheMaximumWaitAsync(token);
 
         await AssertNoteEndsWithTheRenderAsync(token);
     }
@@ -263,12 +260,8 @@ internal sealed class RenderOnceTests : IAsyncDisposable
     [Test]
     public async Task Render_ThatTakesLongerThanTheMaximumWait_GivesUpItsClaim(CancellationToken token)
     {
-        _site.MaximumWait = TimeSpan.FromMilliseconds(500);
-        await StartAsync(token);
+        await OutlastTheMaximumWaitAsync(token);
 
-        _ = GetAsync(0, token);
-
-        await Wait.UntilAsync(() => Render.OutcomeIn(ClaimEntry()) == RenderOutcome.Uncacheable);
         Assert.That(await GetAsync(1, token), Is.EqualTo("render 2"));
     }
 
@@ -358,6 +351,20 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         await Wait.UntilAsync(() => Waiting == 2 || Volatile.Read(ref _renders) > render);
         Assert.That(Waiting, Is.EqualTo(2), "the other instances wait");
         return others;
+    }
+
+    /// <summary>Starts the instances and a render, and waits until the overdue render has replaced its claim by a note.</summary>
+    private async Task OutlastTheMaximumWaitAsync(CancellationToken token)
+    {
+        var time = new HastenedTime(_site.MaximumWait);
+        _site.Time = time;
+        await StartAsync(token);
+        _ = GetAsync(0, token);
+        await PauseOf(1).ReachedAsync(token);
+        Assert.That(IsClaimed(), Is.True);
+
+        time.EndWaits();
+        await Wait.UntilAsync(() => Render.OutcomeIn(ClaimEntry()) == RenderOutcome.Uncacheable);
     }
 
     private async Task AssertNoRequestWaitsForAsync(int render, CancellationToken token)

@@ -1,9 +1,11 @@
+using DistCache.Hosting;
 using DistCache.Tests.Hosting;
 using DistCache.Tests.Membership;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.OutputCaching;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
 
 namespace DistCache.Tests.OutputCache;
 
@@ -23,6 +25,9 @@ internal sealed class Site : IAsyncDisposable
     /// <summary>By default longer than any test, so a request that waits in vain fails its test.</summary>
     public TimeSpan MaximumWait { get; set; } = TimeSpan.FromHours(1);
 
+    /// <summary>Replaces the clock and the timers of the nodes.</summary>
+    public TimeProvider? Time { get; set; }
+
     public long MaximumBodySize { get; set; } = 1_000;
 
     /// <summary>Adds to the policy of all endpoints.</summary>
@@ -39,6 +44,13 @@ internal sealed class Site : IAsyncDisposable
         var builder = WebApplication.CreateEmptyBuilder(new());
         builder.WebHost.UseKestrelCore().UseUrls("http://127.0.0.1:0");
         builder.Services.AddRoutingCore();
+        if (Time is { } time)
+        {
+            builder.Services.AddSingleton(
+                NodeFactory.With(services => new Node(services.GetRequiredService<IOptions<DistCacheOptions>>(), time, time))
+            );
+        }
+
         builder.Services.AddNode(_instances.FirstOrDefault()?.Services.Address(), Log, options => options.Hybrid.MaximumWait = MaximumWait);
         builder
             .Services.AddDistCacheOutputCache()
