@@ -1,3 +1,4 @@
+using DistCache.Hosting;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
@@ -29,9 +30,13 @@ internal sealed class BridgePageTests : ServerTest
         Assert.That(await CheckAsync(flags, exitCode: 0), Has.One.Match("^note bridge-wait one,two: .* Copy on one; Prepare on two"));
         await Chromium.TakePictureAsync(page, "bridge-deployment");
 
+        // An instance checks the others every 5 s. If it missed the second one, it would restart the wait only after the clock's jump.
+        var progress = copy.Services.GetRequiredService<BridgeRegistration>().Progress!;
+        await progress.UpdateAsync();
         await prepare.StopAsync();
         await ExpectAsync("waiting", "min until all entries are copied");
         clock.Advance(TimeSpan.FromMinutes(20));
+        await progress.UpdateAsync();
         await ExpectAsync("ready", "ready for the next step. Deploy Switch.");
         Assert.That(await RunAsync($"check {flags},bridge-wait"), Does.Contain("NOTE bridge-ready: one").And.Contain("Deploy Switch."));
 
