@@ -79,7 +79,8 @@ internal sealed class ObjectMemoryTests
     [TestCase(10, 4_500, false, 10)]
     [TestCase(10, 500, true, 0)]
     [TestCase(10, ObjectBytes, false, 0)]
-    [TestCase(45, 500, false, 37)]
+    [TestCase(45, 500, false, 45)]
+    [TestCase(49, 500, false, 49)]
     public void OnlyCopies_BesideInstancesThatExceedTheirSerializedLength_Stay(int count, int instanceBytes, bool haveEnded, int left)
     {
         var time = new ManualTime();

@@ -21,11 +21,7 @@ internal sealed class ObjectMemory(long sizeLimit, TimeProvider time)
 
     private readonly Lock _lock = new();
     private readonly LinkedList<KeptObject> _order = new();
-
-    /// <summary>Up to this size, only copies are not evicted for the surplus of other objects. The rest keeps L1 useful.</summary>
-    private readonly long _sparedBytes = sizeLimit * 3 / 4;
     private long _bytes;
-    private long _onlyCopyBytes;
     private long _surplusBytes;
     private uint _refusals;
 
@@ -90,15 +86,30 @@ internal sealed class ObjectMemory(long sizeLimit, TimeProvider time)
             UncountLocked(earlier);
         }
 
-        if (!added.IsOnlyCopy && added.Bytes > sizeLimit - Math.Min(_onlyCopyBytes, _sparedBytes))
+        if (added.Bytes > sizeLimit || !TryMakeRoomLocked(added))
         {
             added.Table.TryRemove(added.Key, out _);
             return;
         }
 
+        added.Place = _order.AddLast(added);
+        added.Table[added.Key] = added;
+        CountLocked(added, 1);
+    }
+
+    /// <summary>False if spared objects are in the way of an object that can be read from the cluster again.</summary>
+    private bool TryMakeRoomLocked(KeptObject added)
+    {
+        var spared = 0;
         for (var chances = SecondChances; _bytes + added.Bytes > sizeLimit && _order.First is { } oldest; )
         {
-            if (IsSparedLocked(oldest.Value, added) || (oldest.Value.IsUsed && chances-- > 0))
+            var isSpared = IsSparedLocked(oldest.Value, added);
+            if (isSpared && !added.IsOnlyCopy && ++spared > SecondChances)
+            {
+                return false;
+            }
+
+            if (isSpared || (oldest.Value.IsUsed && chances-- > 0))
             {
                 oldest.Value.IsUsed = false;
                 _order.RemoveFirst();
@@ -110,16 +121,13 @@ internal sealed class ObjectMemory(long sizeLimit, TimeProvider time)
             }
         }
 
-        added.Place = _order.AddLast(added);
-        added.Table[added.Key] = added;
-        CountLocked(added, 1);
+        return true;
     }
 
     /// <summary>Whether the object is a live only copy that would stay if all objects counted by their serialized length.</summary>
     private bool IsSparedLocked(KeptObject kept, KeptObject added) =>
         kept.IsOnlyCopy
         && _bytes - _surplusBytes + added.Bytes - added.SurplusBytes <= sizeLimit
-        && _onlyCopyBytes + (added.IsOnlyCopy ? added.Bytes : 0) <= _sparedBytes
         && time.GetTimestamp() < kept.End.Timestamp;
 
     private bool RemoveLocked(KeptObject kept)
@@ -143,7 +151,6 @@ internal sealed class ObjectMemory(long sizeLimit, TimeProvider time)
     private void CountLocked(KeptObject kept, int sign)
     {
         _bytes += sign * kept.Bytes;
-        _onlyCopyBytes += kept.IsOnlyCopy ? sign * kept.Bytes : 0;
         _surplusBytes += sign * kept.SurplusBytes;
     }
 }
