@@ -1,5 +1,6 @@
 namespace DistCache.Tests.Architecture;
 
+/// <summary>The tests of the library run alone and last. Its syntax trees fill the heap, which slows every later garbage collection.</summary>
 internal sealed class LayeringTests
 {
     /// <summary>A small library, to which each case adds one file.</summary>
@@ -24,13 +25,16 @@ internal sealed class LayeringTests
     ];
 
     [Test]
+    [NonParallelizable]
     public void Library_Layers_UseOnlyWhatTheMapAllows() => Violations.AssertNone(LayerMap.FindForbiddenUses(SourceCode.Library));
 
     [Test]
+    [NonParallelizable]
     public void Library_Types_AreInTheNamespaceOfTheirFolder() => Violations.AssertNone(LayerMap.FindMisplaced(SourceCode.Library));
 
     /// <summary>Source generators do not run here, so the members that they add to a JSON context are unknown.</summary>
     [Test]
+    [NonParallelizable]
     public void Library_Names_AreResolvedExceptGeneratedOnes()
     {
         Assert.That(
