@@ -16,12 +16,14 @@ public sealed class ApplicationSwarm
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
     public void Calls_ThatAreCancelledAtRandom_KeepThePromisesAndLeaveNothingBehind(SeedBatch batch) => Seeds.Run(batch, "application");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Calls_WithClients_KeepThePromisesAndLeaveNothingBehind(SeedBatch batch) => Seeds.Run(batch, "application-clients");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
     public void Calls_WithBatchesAndLateTags_KeepThePromisesAndLeaveNothingBehind(SeedBatch batch) =>
         Seeds.Run(batch, "application-batches");
 

@@ -52,6 +52,7 @@ public sealed class CounterScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void Increment_WhileAReleasedNodeIsAMember_IsRefusedUntilItIsUpgraded()
     {
         using var cluster = new CacheCluster(3).Form();
@@ -68,6 +69,7 @@ public sealed class CounterScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void Increment_WithWriteAckAll_WaitsForTheSlowestReplica()
     {
         using var cluster = new CacheCluster(3, options: new ReplicationOptions { ReplicaCount = 2, WriteAck = WriteAck.All }).Form();

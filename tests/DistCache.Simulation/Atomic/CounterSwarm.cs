@@ -21,9 +21,11 @@ public sealed class CounterSwarm
     public void AtomicOperations_UnderFaultsOfEveryKindButCuts_AreLinearizable(SeedBatch batch) => Seeds.Run(batch, "counter");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
     public void AtomicOperations_WithClients_AreLinearizable(SeedBatch batch) => Seeds.Run(batch, "counter-clients");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
     public void AtomicOperations_WithPatches_AreLinearizable(SeedBatch batch) => Seeds.Run(batch, "counter-patches");
 
     internal static string Run(int seed) => Run(seed, clients: 0);

@@ -23,6 +23,7 @@ internal sealed class FairUpdateScenarios
     [TestCase(3, false)]
     [TestCase(3, true)]
     [TestCase(12, false)]
+    [Category("Slow")]
     public void Updates_OfOneBusyKey_CompleteEquallyOftenOnAllNodes(int nodes, bool hasNearCopies)
     {
         Form(nodes, hasNearCopies);

@@ -19,6 +19,7 @@ public sealed class LateRequestSwarm
     private static readonly TimeSpan MaximumGap = TimeSpan.FromSeconds(3);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
     public void Writes_ThatFailed_ReplaceNoLaterWrite(SeedBatch batch) => Seeds.Run(batch, "late-request");
 
     internal static string Run(int seed)

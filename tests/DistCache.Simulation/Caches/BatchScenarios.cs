@@ -14,6 +14,7 @@ public sealed class BatchScenarios
     private static readonly string[] Keys = [.. Enumerable.Range(0, 150).Select(static number => $"k{number}")];
 
     [Test]
+    [Category("Slow")]
     public void SetManyAndRemoveMany_OnASlowLink_WriteAllKeys([Values(50_000, 200_000)] int length, [Values(0, 1)] int clients)
     {
         using var cluster = Form(clients, out var cache);
@@ -27,6 +28,7 @@ public sealed class BatchScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void GetMany_OnASlowLink_ReadsAllKeys(
         [Values(2_000, 50_000, 200_000)] int length,
         [Values(0, 1)] int clients,
@@ -62,6 +64,7 @@ public sealed class BatchScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void GetMany_BesideAPausedServer_WaitsForNoTimeout([Values(5_000, 50_000, 200_000)] int length, [Values(0, 1)] int clients)
     {
         using var cluster = Form(clients, out var cache, servers: 3);

@@ -15,6 +15,7 @@ public sealed class PausedServerScenarios
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
     [Test]
+    [Category("Slow")]
     public void Server_ThatMissedATagRemoval_ServesNoObjectWithTheTag(
         [Values(2, 3)] int servers,
         [Values] bool isLocalOnly,

@@ -67,6 +67,7 @@ public sealed class CommitScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void PlainWrite_AtAnyMomentOfACommit_IsNotLost([Values] bool isOnReplica)
     {
         using var port = new PortCluster(new(3, hasNearCopies: true));

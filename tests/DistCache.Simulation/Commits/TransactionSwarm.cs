@@ -12,6 +12,7 @@ public sealed class TransactionSwarm
     private const int Crashes = 4;
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
     public void Transactions_BesideScriptsAndCrashes_AreNeverSeenOrStoredInPart(SeedBatch batch) => Seeds.Run(batch, "transaction");
 
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>

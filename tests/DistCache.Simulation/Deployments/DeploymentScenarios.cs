@@ -19,6 +19,7 @@ internal sealed class DeploymentScenarios
     public void DisposeDeployment() => _deployment.Dispose();
 
     [Test]
+    [Category("Slow")]
     public void OldInstance_StallsWhileTheNewOneImports_NoReadMisses([Values(1, 2)] int replicas)
     {
         Form(new Shape(replicas));
@@ -29,6 +30,7 @@ internal sealed class DeploymentScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void OlderOfTwoInstances_IsKilledAndReplaced_EverythingRecovers([Values(0, 30)] int lagSeconds)
     {
         Form(new Shape(1) { MaximumLag = lagSeconds * Second });
@@ -51,6 +53,7 @@ internal sealed class DeploymentScenarios
 
     [Test]
     [ShortRun]
+    [Category("Slow")]
     public void Version_ReplacesAllInstancesCrashesAndIsRolledBack_EverythingRecovers([Values(1, 2, 3)] int seed)
     {
         _deployment = new Deployment(new Shape(2), seed);
@@ -65,6 +68,7 @@ internal sealed class DeploymentScenarios
 
     [Test]
     [ShortRun(OneCaseIn = 4)]
+    [Category("Slow")]
     public void Host_WithTwoOfThreeInstancesDies_EverythingRecovers([Values(0, 30)] int lagSeconds, [Values(10, 300)] int listedSeconds)
     {
         Form(new Shape(3) { Hosts = 2, MaximumLag = lagSeconds * Second });
@@ -74,6 +78,7 @@ internal sealed class DeploymentScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void ThreeInstances_AreScaledToOneBySigkill_EverythingRecovers([Values(0, 30)] int lagSeconds)
     {
         Form(new Shape(3) { MaximumLag = lagSeconds * Second });
@@ -83,6 +88,7 @@ internal sealed class DeploymentScenarios
 
     [Test]
     [ShortRun(OneCaseIn = 2)]
+    [Category("Slow")]
     public void TwoServers_ReturnWithTheirVolumesAtNewAddresses_EverythingRecoversWithAllEntries([Values(0, 30)] int lagSeconds)
     {
         Form(new Shape(3, HasDisks: true) { Hosts = 2, MaximumLag = lagSeconds * Second });
@@ -108,6 +114,7 @@ internal sealed class DeploymentScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void NewInstance_WhoseSourceFails_BootstrapsNothingAndStartsNoSecondSingleton([Values(1, 2)] int replicas)
     {
         Form(new Shape(replicas));
@@ -125,6 +132,7 @@ internal sealed class DeploymentScenarios
 
     [Test]
     [ShortRun(OneCaseIn = 7)]
+    [Category("Slow")]
     public void Split_WhoseSourceDropsOneSide_MovesTheSingletonToTheListedSideAndHeals(
         [Values(1, 2)] int droppedOfThree,
         [Values(SourceInSplit.DropsAndFails, SourceInSplit.DropsAndAnswers, SourceInSplit.DropsAndReplaces)] SourceInSplit source,
@@ -142,6 +150,7 @@ internal sealed class DeploymentScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void Split_WhoseSourceListsBothSides_KeepsTheSingletonOnTheLargerSideAndHeals()
     {
         Form(new Shape(3));

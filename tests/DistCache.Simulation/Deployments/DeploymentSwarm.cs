@@ -10,6 +10,7 @@ public sealed class DeploymentSwarm
     public void Deployments_WithoutDisks_KeepThePromisesAndRecover(SeedBatch batch) => Seeds.Run(batch, "deployment");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
     public void Deployments_WithDisks_KeepThePromisesAndRecover(SeedBatch batch) => Seeds.Run(batch, "deployment-disks");
 
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>

@@ -17,6 +17,7 @@ public sealed class RegistrationScenarios
     [TestCase(10, 0, 1)]
     [TestCase(1, 1, 1)]
     [TestCase(4, 1, 1)]
+    [Category("Slow")]
     public void PopularKeys_AtTwoReadsASecond_NeedNoRoundTripAndFewRenewals(int servers, int clients, int replicas)
     {
         using var cluster = new CacheCluster(

@@ -8,6 +8,7 @@ namespace DistCache.Simulation.Moves;
 public sealed class QuietDeploymentScenarios
 {
     [Test]
+    [Category("Slow")]
     public void Missed_WhileAnotherMemberIsReplaced_IsNotCalled([Values(2, 4)] int nodes, [Values] bool stopsFirst, [Range(1, 2)] int seed)
     {
         using var moving = new MovingCluster(nodes, seed);

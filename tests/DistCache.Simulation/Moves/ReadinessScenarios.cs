@@ -134,6 +134,7 @@ internal sealed class ReadinessScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void Wait_WithSlowProgress_OutlastsThirtySeconds()
     {
         using var farm = Filled(entries: 1_500);

@@ -16,6 +16,7 @@ public sealed class RollingUpdateSwarm
 
     [TestCase(94070, Description = "A suspected primary resumes, and leaves at once.")]
     [TestCase(94244, Description = "A late request shares its batch with an abandoned attempt.")]
+    [Category("Slow")]
     public void RollingUpdate_WithARareRace_FailsNoAtomicOperation(int seed) => SwarmCatalog.Named("rolling-stalls").Run(seed, new Tally());
 
     /// <summary>Shows that the links of this swarm are slow enough to matter.</summary>

@@ -55,6 +55,7 @@ public sealed class ClearScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void Member_ThatWasAwayDuringAClear_BringsNothingBack([Values] bool isPaused, [Values(0.7, 4, 20, 150)] double seconds)
     {
         using var cluster = new CacheCluster(3, seed: 1 + (int)seconds).Form();

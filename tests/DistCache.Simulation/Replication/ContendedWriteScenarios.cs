@@ -5,6 +5,7 @@ public sealed class ContendedWriteScenarios
 {
     /// <summary>A write that all other owners have refused must not wait for the suspended owner, nor for a pause of its rivals.</summary>
     [Test]
+    [Category("Slow")]
     public void Writes_WhileAnOwnerIsSuspended_AreAllAcknowledged([Range(0, 2)] int owner, [Range(1, 4)] int seed)
     {
         var options = new ReplicationOptions { ReplicaCount = 2, WriteAck = WriteAck.All };

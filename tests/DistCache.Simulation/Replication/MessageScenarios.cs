@@ -78,6 +78,7 @@ public sealed class MessageScenarios
 
     /// <summary>The publisher is no neighbour of the subscriber, and loses power before, while or after it notices the loss.</summary>
     [Test]
+    [Category("Slow")]
     public void Missed_ForAFirstMessageOverACutLink_IsCalledInTime(
         [Values(1, 300, 440, 600, null)] int? publisherLivesMilliseconds,
         [Values(0, 330, 660)] int phaseMilliseconds,

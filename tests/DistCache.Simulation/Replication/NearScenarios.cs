@@ -13,6 +13,7 @@ public sealed class NearScenarios
     private const double OperationsPerSecond = 100;
 
     [Test]
+    [Category("Slow")]
     public void Reads_OfCopies_ShowEachAcknowledgedWrite([Range(1, 3)] int seed, [Values(0.3, 10)] double delay)
     {
         using var cluster = Create(seed);
@@ -35,6 +36,7 @@ public sealed class NearScenarios
 
     /// <summary>Each primary in turn crashes, and others take its writes at once, while nodes still have its copies.</summary>
     [Test]
+    [Category("Slow")]
     public void Reads_WhilePrimariesCrash_ShowEachAcknowledgedWrite([Range(1, 6)] int seed, [Values] bool isMachineOff)
     {
         using var cluster = Create(seed);

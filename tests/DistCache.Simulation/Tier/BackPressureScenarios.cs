@@ -33,6 +33,7 @@ internal sealed class BackPressureScenarios
     public void DisposeCluster() => _cluster.Dispose();
 
     [Test]
+    [Category("Slow")]
     public void Job_ThatAwaitsEachWrite_LosesNoCopy_AndNoOwnerLooksStalled(
         [Values] Call call,
         [Values(1, 3)] int servers,

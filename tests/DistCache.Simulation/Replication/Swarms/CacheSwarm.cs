@@ -30,6 +30,7 @@ public sealed class CacheSwarm
     public void Faults_OfEveryKindAtRandom_BreakNoPromise(SeedBatch batch) => Seeds.Run(batch, "cache");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
     public void Faults_WithClients_BreakNoPromise(SeedBatch batch) => Seeds.Run(batch, "cache-clients");
 
     [Test]

@@ -44,6 +44,7 @@ public sealed class FullCacheSwarm
     public void HotEntries_InAFullCache_SurviveTheEndOfOneOwner(SeedBatch batch) => Seeds.Run(batch, "full-cache");
 
     [Test]
+    [Category("Slow")]
     public void HotEntries_HoweverTheyAreUsed_SurviveACrash([Values] Use use) =>
         Run(seed: 1, new Shape(Nodes: 3, HotKeys: 200, use, Pause: TimeSpan.FromMilliseconds(500), Stops: false));
 

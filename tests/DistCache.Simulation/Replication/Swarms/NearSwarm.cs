@@ -27,6 +27,7 @@ public sealed class NearSwarm
     public void Copies_ThroughFaultsOfEveryKind_AreNeverStale(SeedBatch batch) => Seeds.Run(batch, "near");
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
     public void Copies_WithClients_AreNeverStale(SeedBatch batch) => Seeds.Run(batch, "near-clients");
 
     public static string Run(int seed) => Run(seed, clients: 0);

@@ -61,6 +61,7 @@ internal sealed class OutageTests
     }
 
     [Test]
+    [Category("Slow")]
     public async Task Share_OfAPartitionThatTheNodeHasForgotten_StaysUsedAndRefills()
     {
         using var nodes = new LimitedCluster();

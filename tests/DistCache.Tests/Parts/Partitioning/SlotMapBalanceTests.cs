@@ -6,6 +6,7 @@ namespace DistCache.Tests.Partitioning;
 internal sealed class SlotMapBalanceTests
 {
     [Test]
+    [Category("Slow")]
     public void Build_AnyNames_SharesPrimariesAndCopiesEvenly([Values(3, 5, 10, 30, 100)] int count, [Values] NodeSets.Kind kind)
     {
         foreach (var set in Enumerable.Range(0, NodeSets.SetCount))

@@ -9,6 +9,7 @@ internal sealed class DamageTests
     private const string Log = "0000000002.log";
 
     [Test]
+    [Category("Slow")]
     public async Task Log_CutAtAnyByteOfItsLastKilobyte_EndsEarlier()
     {
         var (disk, whole) = await WrittenAsync();
@@ -28,6 +29,7 @@ internal sealed class DamageTests
 
     /// <summary>A removal may have been in the damaged part. Only in the last block this looks like the end of a write that was under way.</summary>
     [Test]
+    [Category("Slow")]
     public async Task Log_WithAnyByteDamaged_IsRefusedOrLacksItsLastBlock()
     {
         var (disk, whole) = await WrittenAsync(blocks: 4);

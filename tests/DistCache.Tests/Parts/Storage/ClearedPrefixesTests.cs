@@ -163,6 +163,7 @@ public sealed class ClearedPrefixesTests
     }
 
     [Test]
+    [Category("Slow")]
     public void LargeStore_WithFreeMemory_IsNotScannedAtEachSweep([Values] bool isStandalone)
     {
         _store.Dispose();

@@ -43,6 +43,7 @@ internal sealed class RemovedTagsTests
     }
 
     [Test]
+    [Category("Slow")]
     public void Removals_ToldToAnotherNode_CountThereAsWell()
     {
         var (here, there) = (new ClearedPrefixes(lifetime: 1_000), new ClearedPrefixes(lifetime: 1_000));

@@ -65,6 +65,7 @@ internal sealed class AnyCacheTests(CacheKind kind) : ExtensionTest(kind)
     }
 
     [Test]
+    [Category("Slow")]
     public async Task Many_TenThousandIds_LoadsBoundedChunksOneAtATime()
     {
         var running = 0;

@@ -137,6 +137,7 @@ internal sealed class EmptyResultTests(CacheKind kind) : ExtensionTest(kind)
 
     /// <summary>Otherwise the stored object would come back as soon as the removal of its tag is merged with others.</summary>
     [Test]
+    [Category("Slow")]
     public async Task MergedRemovals_CountForEveryTag_ButNotForACallWithoutTags()
     {
         await Cache.SetAsync(Key, Stored);

@@ -276,6 +276,7 @@ public sealed class SlotRebalancerTests
 
     /// <summary>Each read asks two who own the key by the table here, and two who did on the other side; not everybody who is back.</summary>
     [Test]
+    [Category("Slow")]
     public async Task HalfOfTheCluster_GivenUpForLong_IsAskedByItsOwnTable()
     {
         using var cluster = new InMemoryCluster([.. Enumerable.Range(0, 40).Select(static number => $"node{number}")]);

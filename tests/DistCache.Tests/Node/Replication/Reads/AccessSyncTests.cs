@@ -18,6 +18,7 @@ public sealed class AccessSyncTests
 
     /// <summary>The other owner is read by nobody, and twice as much as it can hold is written.</summary>
     [Test]
+    [Category("Slow")]
     public async Task Entry_ThatIsReadAtOneOwner_IsNotEvictedAtTheOther()
     {
         using var cluster = new InMemoryCluster("a", "b");
