@@ -1,6 +1,6 @@
 namespace DistCache.Tests.Architecture;
 
-/// <summary>The tests of the library run alone and last. Its syntax trees fill the heap, which slows every later garbage collection.</summary>
+/// <summary>The library is analyzed alone and last, because its syntax trees slow every later garbage collection.</summary>
 internal sealed class LayeringTests
 {
     /// <summary>A small library, to which each case adds one file.</summary>
