@@ -21,7 +21,6 @@ internal sealed class PagePoolTests
     /// a region, some regions, the last without huge blocks, and with those.
     /// </summary>
     [TestCaseSource(nameof(Budgets))]
-    [Category("Slow")]
     public void Budget_UsedForOneKindOfPages_IsThereForTheOther(int mebibytes, bool isLarge)
     {
         var limit = (long)mebibytes << 20;
