@@ -40,7 +40,7 @@ internal sealed class NodeCaches
         Cluster = CreateCluster(engine);
         AreTicketUsesRecorded = () => context.PeerClient.AllUnderstand(PeerFeatures.TicketUses, context.Routing.Current);
 
-        Losses = new LossWarning(seams.Logger);
+        Losses = new LossWarning(seams.Logger, options.Hybrid.SkipLossyResults);
         var objects = new ObjectMemory(engine.Memory.Budget.ForObjects, seams.LifetimeTime);
         Hybrid = CreateStore(Distributed, CacheUse.HybridCache);
         _sourceStore = CreateStore(Strict, CacheUse.Source);

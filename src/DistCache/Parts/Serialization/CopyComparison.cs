@@ -3,6 +3,7 @@ using System.Collections.Frozen;
 using System.Collections.Immutable;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 
@@ -15,7 +16,7 @@ namespace DistCache.Serialization;
 /// <param name="mayBeLost">The members that the comparison ignores.</param>
 /// <param name="runsQueries">Whether a sequence that is computed at each enumeration, such as a query, is compared too.</param>
 /// <param name="onlyData">
-/// Whether only lost data counts, and not ignored or memoized members, cut cycles, runtime types and comparers.
+/// Whether only lost data counts, and not ignored or memoized members, cut cycles, unpaired surrogates, runtime types and comparers.
 /// </param>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A member that the trimmer has removed holds no data.")]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "The same.")]
@@ -95,7 +96,7 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
 
         if (AreEqualValues(original, copy) is { } areEqual)
         {
-            return areEqual ? null : DataLoss.OfValue(member);
+            return areEqual || (onlyData && IsRepairedText(original, copy)) ? null : DataLoss.OfValue(member);
         }
 
         if (!type.IsValueType && !_seen.Add(new Pair(original, copy)))
@@ -177,6 +178,23 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
             _ => original is not IEnumerable && HasValueEquality(original.GetType()) ? original.Equals(copy) : null,
         };
 
+    /// <summary>Whether the values differ only in unpaired surrogates, which UTF-8 and JSON replace with U+FFFD.</summary>
+    private static bool IsRepairedText(object original, object copy) =>
+        (original, copy) switch
+        {
+            (JsonNode first, JsonNode second) => first.ToJsonString() == second.ToJsonString(),
+            (string or char, _) => Repair(original).Equals(copy),
+            _ => false,
+        };
+
+    private static object Repair(object value) =>
+        value switch
+        {
+            string text when text.AsSpan().ContainsAnyInRange('\uD800', '\uDFFF') => Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(text)),
+            char half when char.IsSurrogate(half) => '\uFFFD',
+            _ => value,
+        };
+
     /// <summary>
     /// Whether the type's own <c>Equals</c> can be trusted. Tuples and other generic types are excluded, because they call the
     /// <c>Equals</c> of their contents.
@@ -208,11 +226,11 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
             return false;
         }
 
-        if (original is IDictionary first && copy is IDictionary second && first.Keys.Cast<object>().All(second.Contains))
+        if (original is IDictionary first && copy is IDictionary second && first.Keys.Cast<object>().Select(KeyInCopy).All(second.Contains))
         {
             foreach (var key in first.Keys)
             {
-                Push(first[key], second[key], member);
+                Push(first[key], second[KeyInCopy(key)], member);
             }
 
             return true;
@@ -233,6 +251,8 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         }
 
         return true;
+
+        object KeyInCopy(object key) => onlyData && !((IDictionary)copy).Contains(key) ? Repair(key) : key;
     }
 
     /// <summary>

@@ -33,7 +33,8 @@ internal interface ILossPolicy
 
 /// <summary>Warns once of each type that loses data. Only <see cref="AdmitsWhole"/> rejects a value.</summary>
 /// <param name="logger">The node's log.</param>
-internal sealed class LossWarning(ILogger logger) : ILossPolicy
+/// <param name="skipsLossyResults"><see cref="HybridOptions.SkipLossyResults"/> is on, so the warning does not recommend it.</param>
+internal sealed class LossWarning(ILogger logger, bool skipsLossyResults = false) : ILossPolicy
 {
     /// <summary>
     /// A check costs more than the serialization itself, so after this many lossless values of a type only samples are checked.
@@ -97,7 +98,11 @@ internal sealed class LossWarning(ILogger logger) : ILossPolicy
         return loss is null;
     }
 
-    private void Warn(Type type, DataLoss loss) => Log.TypeLosesData(logger, type, loss.Member, loss.Reason, loss.Remedy, loss.Exception);
+    private void Warn(Type type, DataLoss loss)
+    {
+        var advice = skipsLossyResults ? "" : " Set Hybrid.SkipLossyResults to stop HybridCache from caching such factory results.";
+        Log.TypeLosesData(logger, type, loss.Member, loss.Reason, loss.Remedy + advice, loss.Exception);
+    }
 
     private sealed class Checks
     {

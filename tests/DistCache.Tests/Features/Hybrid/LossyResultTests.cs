@@ -1,4 +1,6 @@
+using System.Collections.Immutable;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using DistCache.FSharpTypes;
 using DistCache.Tests.Hosting;
@@ -19,6 +21,8 @@ namespace DistCache.Tests.Hybrid;
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 internal sealed class LossyResultTests
 {
+    private const string CutEmoji = "news \uD83D";
+
     private static readonly Instant Noon = Instant.FromUtc(2020, 1, 2, 12, 0);
 
     private readonly LineLogger _log = new();
@@ -38,6 +42,7 @@ internal sealed class LossyResultTests
             Row("conditional JsonIgnore", new Report { At = Noon }),
             Row<Animal>("data of a derived class", new Cat { Lives = 7 }),
             Row<IList<int>>("data beside elements", new Page { Total = 80 }),
+            Row("keys that differ only in half an emoji", new Dictionary<string, int> { [CutEmoji] = 1, ["news \uD83E"] = 2 }),
             Row("unreadable", new Holder<IComparable> { Content = 5 }),
         ];
 
@@ -56,6 +61,11 @@ internal sealed class LossyResultTests
             Row("object", new Dictionary<string, object> { ["a"] = 5, ["b"] = new Place() }),
             Row("string comparer", new Dictionary<string, int>(StringComparer.OrdinalIgnoreCase) { ["a"] = 1 }),
             Row("order of a set", new SortedSet<int>([1, 2], Comparer<int>.Create(static (x, y) => y - x))),
+            Row("half an emoji", new Place { City = CutEmoji }),
+            Row("half an emoji as a character", new Holder<char> { Content = CutEmoji[^1] }),
+            Row("half an emoji in a JSON node", new JsonObject { ["title"] = CutEmoji }),
+            Row("half an emoji in keys", Enumerable.Range(0, 20).ToImmutableDictionary(static i => $"{i}{CutEmoji}")),
+            Row("half an emoji in a set", Enumerable.Range(0, 20).Select(static i => $"{i}{CutEmoji}").ToImmutableHashSet()),
             Row("types of the framework", Mixed.Usual()),
             .. Values.Plain().Select(static row => Row($"F# {row.Item1}", row.Item3, row.Item2)),
         ];
@@ -149,8 +159,23 @@ internal sealed class LossyResultTests
         await GetAsync(cache, Noon);
 
         Assert.That(await IsCachedAsync(cache, Noon), Is.EqualTo(!skips));
-        Assert.That(_log.Lines, Has.One.Contain("Hybrid.SkipLossyResults"));
+        Assert.That(_log.Lines, Has.One.Contain("lose data in the cache"));
+        Assert.That(_log.Lines, Has.Exactly(skips ? 0 : 1).Contain("Hybrid.SkipLossyResults"));
         Assert.That(await HealthAsync(), Does.StartWith("Healthy").And.Contain("lose data in serialization: NodaTime.Instant"));
+    }
+
+    [Test]
+    public async Task HarmlessDifference_IsReported_WithoutRecommendingTheOption([Values] bool isObject)
+    {
+        var cache = await StartAsync();
+        await (
+            isObject
+                ? GetAsync(cache, new Holder<object> { Content = 5 }).AsTask()
+                : (Task)GetAsync(cache, new Place { City = CutEmoji }).AsTask()
+        );
+
+        Assert.That(_log.Lines, Has.One.Contain("lose data in the cache"));
+        Assert.That(_log.Lines, Has.None.Contain("SkipLossyResults"));
     }
 
     private static TestCaseData Row<T>(string name, T value, System.Type? type = null) =>

@@ -89,8 +89,7 @@ internal static partial class Log
     [LoggerMessage(
         625,
         LogLevel.Warning,
-        "Objects of type {Type} lose data in the cache: {Member} {Reason}. {Remedy} Set Hybrid.SkipLossyResults to stop HybridCache "
-            + "from caching such factory results. Logged once per type."
+        "Objects of type {Type} lose data in the cache: {Member} {Reason}. {Remedy} Logged once per type."
     )]
     public static partial void TypeLosesData(ILogger logger, Type type, string member, string reason, string remedy, Exception? exception);
 
