@@ -23,7 +23,7 @@ public sealed class HybridOptions
 
     /// <summary>
     /// Refreshes an object in the background when it is read after 80% of its lifetime. The factory then outlives the call, so it must not
-    /// use request-scoped services. Default: false.
+    /// use request-scoped services. A null or empty result does not replace the object. Default: false.
     /// </summary>
     public bool RefreshAhead { get; set; }
 
@@ -48,8 +48,8 @@ public sealed class HybridOptions
     /// that data. <c>SetAsync</c> is unaffected. Default: false.
     /// </summary>
     /// <remarks>
-    /// Every result is checked. Members with <c>JsonIgnore</c>, memoized fields, broken cycles, runtime types and comparers do not count as
-    /// lost data.
+    /// Every result is checked. Members with <c>JsonIgnore</c>, memoized fields, broken cycles, unpaired surrogates, runtime types and
+    /// comparers do not count as lost data.
     /// </remarks>
     public bool SkipLossyResults { get; set; }
 }

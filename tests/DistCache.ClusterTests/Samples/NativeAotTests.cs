@@ -35,6 +35,8 @@ internal sealed class NativeAotTests
         {
             var product = await cache.GetOrCreateAsync($"product:{id}", (context, _) =>
             {
+                context.SlidingExpiration = TimeSpan.FromMinutes(4);
+                context.DoNotServeStale();
                 if (name == "draft")
                 {
                     context.DoNotCache();

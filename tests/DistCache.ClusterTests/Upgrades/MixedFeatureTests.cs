@@ -156,6 +156,24 @@ internal sealed class MixedFeatureTests(string release) : IDisposable
     }
 
     [Test]
+    public async Task SlidingObject_IsReadByTheOldRelease_ButNotAfterItsAbsoluteExpiration([Values(OldServer, OldClient)] int reader)
+    {
+        var (lasting, ending) = (TestContext.CurrentContext.Random.NextGuid(), TestContext.CurrentContext.Random.NextGuid());
+        var lifetime = TimeSpan.FromSeconds(2);
+        await CallAsync(NewServer, Get, $"sliding/{lasting}/00:30:00/01:00:00");
+        await CallAsync(NewServer, Get, $"sliding/{ending}/{lifetime * 0.9}/{lifetime}");
+
+        // These hits renew the object, and put it into the old release's L1 cache.
+        for (var expiry = Task.Delay(lifetime + Overlap); !expiry.IsCompleted; await Task.WhenAny(expiry, Task.Delay(Overlap / 10)))
+        {
+            await CallAsync(reader, Get, $"hybrid/{ending}");
+        }
+
+        Assert.That(await CallAsync(reader, Get, $"hybrid/{ending}"), Is.EqualTo(Cluster.NameOf(reader)));
+        Assert.That(await CallAsync(reader, Get, $"hybrid/{lasting}"), Is.EqualTo(Cluster.NameOf(NewServer)));
+    }
+
+    [Test]
     public Task Row_WrittenThroughOneRelease_IsSavedAndReplacesWhatTheOtherHasRead() =>
         ForEachDirectionAndKeyAsync(
             async (writer, reader, key) =>

@@ -138,6 +138,18 @@ async Task UseHybridExtensionsAsync(HybridCache one, HybridCache other)
     );
     Expect("A factory's context", ("juice", false), (draft, (await one.TryGetAsync<string>("draft", token)).Found));
 
+    await one.GetOrCreateAsync(
+        "profile",
+        (context, _) =>
+        {
+            context.DoNotServeStale();
+            context.SlidingExpiration = TimeSpan.FromMinutes(4);
+            return ValueTask.FromResult("water");
+        },
+        cancellationToken: token
+    );
+    Expect("A sliding expiration", (true, "water"), await other.TryGetAsync<string>("profile", token));
+
     async Task<string> ListAsync(HybridCache cache, int[] ids, string name)
     {
         var products = await cache.GetOrCreateManyAsync(

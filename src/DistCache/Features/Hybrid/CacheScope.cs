@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using DistCache.Serialization;
 
 namespace DistCache.Hybrid;
@@ -36,6 +37,10 @@ internal sealed class CacheScope(HybridStore store, string prefix, HybridSetting
     /// <summary>Whether the entry has an object or a placeholder that is not expired, and none of whose tags was removed.</summary>
     public bool IsFresh(in HybridEntry entry) =>
         (entry.HasObject || entry.IsPlaceholder) && entry.FreshFor > 0 && !Store.IsRemoved(entry.StartedAt, entry.Tags.Span, Everything);
+
+    /// <summary>Whether the entry has an object to fall back on: the object may be expired, but none of its tags was removed.</summary>
+    public bool HasFallback([NotNullWhen(true)] HybridEntry? entry) =>
+        entry is { HasObject: true, Remaining: > 0 } old && !Store.IsRemoved(old.StartedAt, old.Tags.Span, Everything);
 
     /// <summary>The hashes of tags, as entries store them.</summary>
     /// <exception cref="ArgumentException">A tag is not allowed, or there are too many.</exception>

@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Hybrid;
 
@@ -126,7 +127,7 @@ internal sealed class ClusterHybridCache : HybridCache
                 // An object that expires at once still replaces the current object, so the entry is removed.
                 await (
                     settings.Lifetime > 0
-                        ? _store.SetAsync(request.Name, packed.Bytes, request.Remaining, isStrict: handlesFailure, cancellationToken)
+                        ? _store.SetAsync(request.Name, packed, isStrict: handlesFailure, cancellationToken)
                         : new ValueTask(_store.RemoveAsync(request.Name, cancellationToken))
                 ).ConfigureAwait(false);
             }
@@ -157,12 +158,9 @@ internal sealed class ClusterHybridCache : HybridCache
         {
             if (_store.TryEncode(_scope.Prefix + key) is not null)
             {
-                await _store.RemoveAsync(_scope.Prefix + key, cancellationToken).ConfigureAwait(false);
+                await WaitForRemovalAsync(_store.RemoveAsync(_scope.Prefix + key, CancellationToken.None), cancellationToken)
+                    .ConfigureAwait(false);
             }
-        }
-        catch (TaskCanceledException) when (cancellationToken.IsCancellationRequested)
-        {
-            throw new OperationCanceledException(cancellationToken);
         }
         finally
         {
@@ -172,9 +170,23 @@ internal sealed class ClusterHybridCache : HybridCache
 
     public override async ValueTask RemoveAsync(IEnumerable<string> keys, CancellationToken cancellationToken = default)
     {
+        var isCancelled = false;
         foreach (var some in (keys ?? []).Chunk(ManyAtOnce))
         {
-            await Task.WhenAll(some.Select(key => RemoveAsync(key, cancellationToken).AsTask())).ConfigureAwait(false);
+            try
+            {
+                await Task.WhenAll(some.Select(key => RemoveAsync(key, cancellationToken).AsTask())).ConfigureAwait(false);
+            }
+            catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+            {
+                // All remaining removals begin before this call ends, so that none overtakes the caller's next write.
+                isCancelled = true;
+            }
+        }
+
+        if (isCancelled)
+        {
+            throw new OperationCanceledException(cancellationToken);
         }
     }
 
@@ -190,23 +202,32 @@ internal sealed class ClusterHybridCache : HybridCache
                 .Select(tag => HybridStore.TagOf(_scope.Prefix, tag))
                 .Distinct(),
         ];
-        if (hashes.Length == 0)
+        if (hashes.Length > 0)
         {
-            return;
-        }
-
-        try
-        {
-            await _store.RemoveTagsAsync(_scope.Prefix, hashes, cancellationToken).ConfigureAwait(false);
-        }
-        catch (TaskCanceledException) when (cancellationToken.IsCancellationRequested)
-        {
-            throw new OperationCanceledException(cancellationToken);
+            await WaitForRemovalAsync(_store.RemoveTagsAsync(_scope.Prefix, hashes), cancellationToken).ConfigureAwait(false);
         }
     }
 
     /// <summary>Whether a factory of the key is running or its object is being stored. Tests use this to wait for a refresh.</summary>
     public bool IsMaking(string key) => _scope.Flights.Of(key).Length > 0;
+
+    /// <summary>
+    /// The token ends only the wait. The data have changed already, so a client that hangs up must not keep the old objects alive.
+    /// </summary>
+    private static async ValueTask WaitForRemovalAsync(Task removal, CancellationToken cancellationToken)
+    {
+        try
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            await removal.WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            // The metrics count a removal that fails later.
+            removal.IgnoreFailure();
+            throw new OperationCanceledException(cancellationToken);
+        }
+    }
 
     /// <summary>Answers from the local cache if that is possible without reading the entry.</summary>
     private bool TryHit<T>(

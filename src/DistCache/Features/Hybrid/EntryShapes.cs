@@ -1,7 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.InteropServices;
 using DistCache.Diagnostics;
-using DistCache.Entries;
 using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Hybrid;
 
@@ -134,18 +133,21 @@ internal static class EntryShapes
         }
 
         var leftOut = packed with { Stored = tagged, IsLeftOut = true };
-        if (!mayJoin || made.IsPlaceholder || (made.FreshFor < held.FreshFor && !scope.IsOfSource))
+        var endsEarlier = made.FreshFor < held.FreshFor || (made.Window > 0 && (held.Window == 0 || made.Window < held.Window));
+        if (!mayJoin || made.IsPlaceholder || (endsEarlier && !scope.IsOfSource))
         {
             return leftOut;
         }
 
-        var earlier = held.FreshFor < made.FreshFor ? held : made;
+        var earlier = held.FreshFor <= made.FreshFor ? held : made;
         var joined = made with
         {
             StartedAt = held.StartedAt,
             Origin = held.Origin,
             Lifetime = earlier.Lifetime,
-            Remaining = Expiration.AddSaturated(earlier.FreshFor, made.Staleness),
+            Remaining = earlier.Remaining,
+            Staleness = earlier.Staleness,
+            Window = held.Window,
             Tags = tagged.Tags,
             Payload = OtherObjects(held.Payload, TypeShape.Of(request.Serializer)!)
                 .TakeLast(MaximumObjects - 1)

@@ -14,7 +14,7 @@ namespace DistCache.Hybrid;
 /// 2    1   1 there is an object, 2 it is null, 4 it is a placeholder, 8 its writer has asked the loss policy, 16 it has an origin,
 ///          32 it is stamped
 /// 3    8   the clock when its factory started, to compare with the removals of its tags
-/// 11   8   for how many milliseconds it is fresh
+/// 11   8   for how many milliseconds it is fresh; 0 if it is retired, so that no release refreshes it
 /// 19   8   for how many it is kept after that
 /// 27   8   the number of the claim to make it, 0 for none
 /// 35   4   the node that has the claim
@@ -48,7 +48,13 @@ internal readonly record struct HybridEntry
     /// <summary>The milliseconds until the entry expires; <see cref="Expiration.Never"/> if it does not.</summary>
     public long Remaining { get; init; }
 
+    /// <summary>The sliding expiration in milliseconds; 0 for none. It is that of the entry itself, so any read renews it.</summary>
+    public long Window { get; init; }
+
     public bool HasObject { get; init; }
+
+    /// <summary>The object ends at its own expiration: it is not refreshed, and is no fallback afterwards.</summary>
+    public bool IsRetired => HasObject && Lifetime == 0;
 
     public bool IsNull { get; init; }
 
@@ -106,6 +112,20 @@ internal readonly record struct HybridEntry
     /// Whether no caller has set or removed the key since this claim or origin was seen. A claim becomes the origin of its object.
     /// </summary>
     public bool Continues(ulong number) => number != 0 && (Claim == number || Origin == number);
+
+    /// <summary>The entry as it is this many milliseconds after it was read.</summary>
+    public HybridEntry After(long milliseconds) =>
+        Remaining == Expiration.Never ? this : this with { Remaining = Remaining - milliseconds };
+
+    /// <summary>The entry, if it is kept for at most this many milliseconds after its expiration.</summary>
+    public HybridEntry LimitStaleness(long milliseconds) =>
+        Staleness <= milliseconds || Remaining == Expiration.Never
+            ? this
+            : this with
+            {
+                Remaining = FreshFor + milliseconds,
+                Staleness = milliseconds,
+            };
 
     /// <summary>Reads the value of an entry. One of another format has no object: it is replaced.</summary>
     public static HybridEntry Read(ReadOnlyMemory<byte> value, EntryVersion version, long remaining)

@@ -39,7 +39,7 @@ internal sealed record HybridSettings(TimeSpan Expiration)
         );
     }
 
-    private static long ToMilliseconds(TimeSpan time) =>
+    public static long ToMilliseconds(TimeSpan time) =>
         time == TimeSpan.MaxValue ? Entries.Expiration.Never : (long)Math.Ceiling(Math.Max(0, time.TotalMilliseconds));
 }
 
@@ -49,6 +49,9 @@ internal sealed record HybridSettings(TimeSpan Expiration)
 /// <param name="LocalLifetime">For how many milliseconds this process may keep the object.</param>
 internal readonly record struct EntrySettings(HybridCacheEntryFlags Flags, long Lifetime, long LocalLifetime)
 {
+    /// <inheritdoc cref="HybridEntry.Window"/>
+    public long Window { get; init; }
+
     public bool ReadsLocally => Allows(HybridCacheEntryFlags.DisableLocalCacheRead);
 
     public bool WritesLocally => Allows(HybridCacheEntryFlags.DisableLocalCacheWrite);

@@ -78,6 +78,8 @@ internal sealed class HybridStore(
 
     public LogThrottle LargeLocalObjects { get; } = new(ReportInterval, time);
 
+    public LogThrottle UnusedWindows { get; } = new(ReportInterval, time);
+
     /// <summary>The number that identifies this node in its claims.</summary>
     public uint Self => topology.Current.Origin;
 
@@ -174,12 +176,7 @@ internal sealed class HybridStore(
                 return (false, null);
             }
 
-            HybridEntry? entry = read.IsHit
-                ? HybridEntry.Read(read.Value, read.Version, read.Remaining.Absolute) with
-                {
-                    Ticket = read.Ticket,
-                }
-                : null;
+            HybridEntry? entry = read.IsHit ? EntryOf(read) : null;
             operation?.Found(entry is { HasObject: true });
             return (true, entry);
         }
@@ -216,6 +213,9 @@ internal sealed class HybridStore(
     /// <summary>Whether the entry read under this ticket is still current, with the same guarantee as reading it again.</summary>
     public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => entries.IsCurrent(ticket, now, ref reportedRound);
 
+    /// <inheritdoc cref="IEntries.TryRenew"/>
+    public bool TryRenew(in EntryTicket ticket, long now, long window, long lastUse) => entries.TryRenew(ticket, now, window, lastUse);
+
     /// <summary>Whether one of the tags was removed since a factory started.</summary>
     public bool IsRemoved(ulong startedAt, ReadOnlySpan<byte> tags, ulong everything) => Tags.IsRemovedSince(startedAt, tags, everything);
 
@@ -233,7 +233,14 @@ internal sealed class HybridStore(
     /// <param name="expected">The version.</param>
     /// <param name="value">The new value; null to remove the entry.</param>
     /// <param name="milliseconds">How long the new entry lives.</param>
-    public async ValueTask<AtomicReply> RunAtomicAsync(byte[] key, EntryVersion expected, ReadOnlyMemory<byte>? value, long milliseconds)
+    /// <param name="window">Its sliding expiration in milliseconds; 0 for none.</param>
+    public async ValueTask<AtomicReply> RunAtomicAsync(
+        byte[] key,
+        EntryVersion expected,
+        ReadOnlyMemory<byte>? value,
+        long milliseconds,
+        long window = 0
+    )
     {
         if (value?.Length > options.Memory.MaximumValueBytes)
         {
@@ -252,7 +259,7 @@ internal sealed class HybridStore(
             expected,
             value is null,
             KeepsExpiration: false,
-            new RemainingTime(milliseconds, 0, 0),
+            new RemainingTime(milliseconds, window, 0),
             value ?? default,
             0
         )
@@ -266,28 +273,30 @@ internal sealed class HybridStore(
     /// <summary>Retries in the background until an attempt returns true or the time runs out.</summary>
     public void Retry(TimeSpan within, Func<Task<bool>> attempt) => entries.Retry(nameof(Claim), within, attempt);
 
-    public ValueTask SetAsync(string key, ReadOnlyMemory<byte> value, long milliseconds, CancellationToken cancellationToken) =>
-        SetAsync(key, value, milliseconds, isStrict: false, cancellationToken);
-
     /// <summary>A strict write throws if it fails, whatever <see cref="ReplicationOptions.OnWriteFailure"/> says.</summary>
-    public ValueTask SetAsync(string key, ReadOnlyMemory<byte> value, long milliseconds, bool isStrict, CancellationToken cancellationToken)
+    public ValueTask SetAsync(string key, PackedObject packed, bool isStrict, CancellationToken cancellationToken)
     {
-        // A lifetime that exceeds the range of TimeSpan never expires.
-        var lifetime = milliseconds < TimeSpan.MaxValue.TotalMilliseconds ? TimeSpan.FromMilliseconds(milliseconds) : TimeSpan.MaxValue;
+        var (milliseconds, window) = (packed.Stored.Remaining, packed.Stored.Window);
         return (isStrict ? strict : plain).SetAsync(
             key,
-            new ReadOnlySequence<byte>(value),
-            new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = lifetime },
+            new ReadOnlySequence<byte>(packed.Bytes),
+            new DistributedCacheEntryOptions
+            {
+                // A lifetime that exceeds the range of TimeSpan never expires.
+                AbsoluteExpirationRelativeToNow =
+                    milliseconds < TimeSpan.MaxValue.TotalMilliseconds ? TimeSpan.FromMilliseconds(milliseconds) : TimeSpan.MaxValue,
+                SlidingExpiration = window > 0 ? TimeSpan.FromMilliseconds(window) : null,
+            },
             cancellationToken
         );
     }
 
-    /// <summary>Like <c>SetAsync</c>, but ignores failures, because the caller gets its object in any case.</summary>
-    public async ValueTask TrySetAsync(string key, ReadOnlyMemory<byte> value, long milliseconds)
+    /// <summary>Like <see cref="SetAsync"/>, but ignores failures, because the caller gets its object in any case.</summary>
+    public async ValueTask TrySetAsync(string key, PackedObject packed)
     {
         try
         {
-            await SetAsync(key, value, milliseconds, CancellationToken.None).ConfigureAwait(false);
+            await SetAsync(key, packed, isStrict: false, CancellationToken.None).ConfigureAwait(false);
         }
         catch (Exception)
         {
@@ -298,22 +307,18 @@ internal sealed class HybridStore(
     public Task RemoveAsync(string key, CancellationToken cancellationToken) => plain.RemoveAsync(key, cancellationToken);
 
     /// <summary>Removes tags on all members.</summary>
-    public async Task RemoveTagsAsync(string scope, ulong[] tags, CancellationToken cancellationToken)
+    public async Task RemoveTagsAsync(string scope, ulong[] tags)
     {
         using var operation = Operation.BeginTraced(Operation.RemoveByTag);
         try
         {
-            await Tags.RemoveAsync(tags, TenantKeys.NameIn(scope), cancellationToken).ConfigureAwait(false);
+            await Tags.RemoveAsync(tags, TenantKeys.NameIn(scope), CancellationToken.None).ConfigureAwait(false);
             operation?.Succeeded();
         }
         catch (Exception exception)
         {
             operation?.Failed(exception);
-            if (exception is not OperationCanceledException)
-            {
-                Operation.CountFailure(Operation.RemoveByTag, Observer.Use);
-            }
-
+            Operation.CountFailure(Operation.RemoveByTag, Observer.Use);
             throw;
         }
     }
@@ -336,5 +341,16 @@ internal sealed class HybridStore(
         }
 
         return hashes;
+    }
+
+    /// <summary>A claim keeps its entry alive, which must not prolong the old object's time as a fallback.</summary>
+    private HybridEntry EntryOf(in EntryRead read)
+    {
+        var entry = HybridEntry.Read(read.Value, read.Version, read.Remaining.Absolute) with
+        {
+            Ticket = read.Ticket,
+            Window = read.Remaining.Window,
+        };
+        return entry.LimitStaleness(entry.IsRetired ? 0 : (long)Options.StaleIfError.TotalMilliseconds);
     }
 }

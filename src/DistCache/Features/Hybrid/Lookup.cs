@@ -37,6 +37,9 @@ internal sealed class Lookup<T>(
     /// <summary>This call has rejected the result of one flight. Any later flight has started after this call began.</summary>
     private bool _hasRejectedResult;
 
+    /// <summary>This call has waited for another call's batch that has failed.</summary>
+    private bool _hasRetried;
+
     private FactoryRequest<T> Request => field ??= new FactoryRequest<T>(scope, key, entryKey, serializer, scope.Encode(tags), settings);
 
     public async ValueTask<T> RunAsync(CancellationToken cancellationToken)
@@ -81,8 +84,7 @@ internal sealed class Lookup<T>(
                         kept is { IsLocalOnly: true }
                         && settings.ReadsCluster
                         && isKnown
-                        && held is null
-                        && await _store.HasRemovalSinceAsync(entryKey, kept.StartedAt, cancellationToken).ConfigureAwait(false)
+                        && await IsReplacedByNothingAsync(kept, held, cancellationToken).ConfigureAwait(false)
                     )
                     {
                         _store.Objects.Remove(kept);
@@ -139,6 +141,12 @@ internal sealed class Lookup<T>(
             }
         }
     }
+
+    /// <summary>Whether a local-only object was removed, or replaced by an object that is no longer fresh.</summary>
+    private ValueTask<bool> IsReplacedByNothingAsync(KeptObject kept, HybridEntry? held, CancellationToken cancellationToken) =>
+        held is { } entry
+            ? new(entry.StartedAt > kept.StartedAt && !scope.IsFresh(entry))
+            : _store.HasRemovalSinceAsync(entryKey, kept.RemovableFrom, cancellationToken);
 
     /// <param name="kept">The object in the local cache, if the caller may have it.</param>
     /// <param name="before">Whatever the local cache had before the read.</param>
@@ -284,6 +292,12 @@ internal sealed class Lookup<T>(
         {
             // Batches share an omission. Otherwise all concurrent batches would ask for the ID, one after another.
             made = null;
+        }
+        catch (Exception exception)
+            when (flight.IsOfBatch && !_hasRetried && exception is not NotLoadedException && !cancellationToken.IsCancellationRequested)
+        {
+            // Another ID may have failed the batch. One retry is the limit, or callers would take turns during an outage.
+            (made, _hasRetried) = (null, true);
         }
 
         if (made is { HasRemovedTag: true } && !_hasRejectedResult)

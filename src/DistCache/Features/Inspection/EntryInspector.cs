@@ -33,7 +33,9 @@ internal sealed class EntryInspector(NodeEntrance node)
         };
         return !read.IsHit ? entry
             : SecretEntries.IsSecret(key, read) ? entry with { Note = "This is a session or a sign-in. Its value is never shown." }
-            : entry.WithValue(new KeyName(key).Kind, read.Value, shownBytes).WithFreshness(key, read.Value, node.Tags);
+            : entry
+                .WithValue(new KeyName(key).Kind, read.Value, shownBytes)
+                .WithFreshness(key, read.Value, read.Remaining.Absolute, node.Tags);
     }
 
     /// <summary>Removes an entry on all its owners, and thus from all L1 and near caches. False if there was none.</summary>

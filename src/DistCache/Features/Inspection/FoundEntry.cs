@@ -29,7 +29,7 @@ internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, lo
     public string? RemovalId { get; init; }
 
     /// <summary>Applies the rules by which the application's caches ignore a stored object or page.</summary>
-    public FoundEntry WithFreshness(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> stored, ClusterTags clusterTags)
+    public FoundEntry WithFreshness(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> stored, long remaining, ClusterTags clusterTags)
     {
         var name = new KeyName(key);
         var prefix = key[..^name.Name.Length];
@@ -38,7 +38,7 @@ internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, lo
             return IsInvalidated(prefix, page.StartedAt, page.Tags.Span, clusterTags) ? Stale(Invalidated) : this;
         }
 
-        var entry = HybridEntry.Read(stored, default, MillisecondsLeft ?? Expiration.Never);
+        var entry = HybridEntry.Read(stored, default, remaining);
         if (name.Kind is not (KeyKind.HybridCache or KeyKind.Source) || !(entry.HasObject || entry.IsPlaceholder))
         {
             return this;
@@ -46,7 +46,7 @@ internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, lo
 
         return IsInvalidated(prefix, entry.StartedAt, entry.Tags.Span, clusterTags) ? Stale(Invalidated)
             : entry.FreshFor <= 0 ? Stale("The entry has expired. It is kept only as a stale value.")
-            : this with { MillisecondsLeft = MillisecondsLeft is null ? null : entry.FreshFor };
+            : this with { MillisecondsLeft = MillisecondsLeft is { } left ? Math.Min(left, entry.FreshFor) : null };
     }
 
     /// <summary>Adds the length and the beginning of the value, without the header and the stamp that the library has added.</summary>

@@ -105,7 +105,7 @@ internal sealed class PageEntries(
         return !hybrid.IsRemoved(startedAt, header.Tags.Span, _everything);
     }
 
-    public Task RemoveTagAsync(string tag) => hybrid.RemoveTagsAsync(_prefix, [HybridStore.TagOf(_prefix, tag)], CancellationToken.None);
+    public Task RemoveTagAsync(string tag) => hybrid.RemoveTagsAsync(_prefix, [HybridStore.TagOf(_prefix, tag)]);
 
     /// <summary>The key of an entry is UTF-8, which has no form for half of a surrogate pair.</summary>
     private static bool IsWellFormed(string key) =>

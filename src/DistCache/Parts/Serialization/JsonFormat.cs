@@ -49,6 +49,13 @@ internal sealed class JsonFormat
         _plain.MakeReadOnly();
     }
 
+    /// <summary>The initial values with the default options; null if reflection is off.</summary>
+    public static DefaultValues? StandardDefaults =>
+        field ??=
+            JsonSerializer.IsReflectionEnabledByDefault && new JsonFormat(own: null) is var format
+                ? new(format._plain, format._forEntities!)
+                : null;
+
     public IHybridCacheSerializer<T> CreateSerializer<T>() => new Serializer<T>(_plain, _forEntities ?? _plain, _forLastAttempt);
 
     private JsonSerializerOptions With(Action<JsonTypeInfo> contract)

@@ -50,7 +50,7 @@ internal static class Program
             {
                 NodeHost.WebRole => WebNode.Build(args[1..]),
                 FarmNode.Role => FarmNode.Build(args[1..]),
-                FeatureNode.Role => HybridExtensionRoutes.Map(FeatureNode.Build(args[1..])),
+                FeatureNode.Role => SlidingRoutes.Map(HybridExtensionRoutes.Map(FeatureNode.Build(args[1..]))),
                 _ => NodeHost.Build(args[1..], static builder =>
                 {
                     builder.Services.AddDistCacheHybridCache();

@@ -138,6 +138,14 @@ internal static partial class Log
     public static partial void ResultUnderOtherKey(ILogger logger, Type type);
 
     [LoggerMessage(
+        635,
+        LogLevel.Warning,
+        "The sliding expiration {Sliding} of an object of type {Type} has no effect, because the object expires after {Expiration} in any "
+            + "case. Set a longer Expiration in the factory's context. Logged at most once a minute."
+    )]
+    public static partial void SlidingExpirationUnused(ILogger logger, TimeSpan sliding, Type type, TimeSpan expiration);
+
+    [LoggerMessage(
         640,
         LogLevel.Warning,
         "OutputCacheOptions.SizeLimit is {Bytes} bytes, but has no effect: "

@@ -30,7 +30,10 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
             FactoryRun.Current is { IsRefresh: true } ? null : key.Gathered,
             FactoryRun.Current,
             cancellationToken
-        );
+        )
+        {
+            Serialization = FactoryRun.Current?.SerializationOf(key),
+        };
         bool wasRunning;
         lock (_lock)
         {
@@ -92,7 +95,11 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
         {
             if (objects is not null && objects.TryGetValue(request.Id, out var value))
             {
-                request.Result.TrySetResult(value);
+                // Getters may load lazily from the factory's DbContext, so they run beside neither each other nor the next chunk.
+                if (request.Result.TrySetResult(value) && request.Serialization is { } serialization)
+                {
+                    await serialization.ConfigureAwait(false);
+                }
             }
             else
             {
@@ -158,5 +165,8 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
     private sealed record Request(TId Id, BatchWindow Window, Task? Gathered, Flight? Flight, CancellationToken Token)
     {
         public TaskCompletionSource<T> Result { get; } = new();
+
+        /// <summary>Null for another implementation of the cache.</summary>
+        public Task? Serialization { get; init; }
     }
 }

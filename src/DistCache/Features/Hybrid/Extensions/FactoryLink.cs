@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using DistCache.Diagnostics;
+using DistCache.HybridExtensions;
 using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
@@ -20,6 +21,9 @@ internal sealed class FactoryLink(CacheScope scope, string key)
     private (EntrySettings Settings, ReadOnlyMemory<byte> Tags)? _captured;
 
     public HybridCacheEntryFlags DefaultFlags => _entry.Scope.Settings.Flags;
+
+    /// <summary>The context of the running factory. It has the settings that the options of <c>SetAsync</c> cannot express.</summary>
+    public HybridCacheFactoryContext? Context { get; set; }
 
     /// <summary>Returns the link of the calling factory, and hides it from nested calls. Null if another cache runs the factory.</summary>
     public static FactoryLink? Take()
@@ -61,24 +65,17 @@ internal sealed class FactoryLink(CacheScope scope, string key)
         new(
             async token =>
             {
-                (_captured, _storedType, Offered.Value) = (null, typeof(T), this);
+                (_captured, Context, _storedType, Offered.Value) = (null, null, typeof(T), this);
                 return await make(token).ConfigureAwait(false);
             },
             request =>
                 _captured is var (settings, tags)
                 && Union(request.Tags.Span, tags.Span) is { Length: <= HybridEntry.MaximumTags * sizeof(ulong) } all
-                    ? request with
-                    {
-                        Settings = settings,
-                        Tags = all,
-                    }
-                    : request with
-                    {
-                        Settings = request.Settings with { Flags = request.Settings.Flags | ContextCall.Writes },
-                    }
+                    ? (request with { Settings = settings, Tags = all }).WithSlidingExpiration(Context?.SlidingExpiration)
+                    : request.AsUncached()
         )
         {
-            IsLinked = true,
+            Link = this,
         };
 
     /// <summary>A decorator may add a tag only in <c>GetOrCreateAsync</c>, so the captured tags do not replace those of the call.</summary>

@@ -65,7 +65,14 @@ internal static class LinkedCalls
             var link = FactoryLink.Take();
             var flags = options?.Flags ?? link?.DefaultFlags ?? HybridCacheEntryFlags.None;
             var context = new HybridCacheFactoryContext(options) { Flags = flags };
+            link?.Context = context;
             var value = await factory(state, context, token).ConfigureAwait(false);
+            if (link is null && context.SlidingExpiration is { } sliding && !(context.Expiration < sliding))
+            {
+                // Another cache cannot renew the object, but must not serve it after it was unused for that long.
+                context.Expiration = sliding;
+            }
+
             if (context.Expiration <= TimeSpan.Zero)
             {
                 context.DoNotCache();

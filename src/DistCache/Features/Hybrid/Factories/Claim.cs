@@ -5,6 +5,19 @@ using DistCache.Protocol;
 
 namespace DistCache.Hybrid;
 
+/// <summary>What becomes of the old object when a claim is released without a new one.</summary>
+internal enum OldObject
+{
+    /// <summary>It stays as it is.</summary>
+    Stays,
+
+    /// <summary>It counts as fresh for up to one more lease, which delays the next attempt. Its entry does not live longer.</summary>
+    StandsIn,
+
+    /// <summary>See <see cref="HybridEntry.IsRetired"/>. An expired object is removed.</summary>
+    Retires,
+}
+
 /// <summary>
 /// The right of one node to run the factory of a key. A claim is stored in the object's entry and updated by compare-and-set. Setting or
 /// removing the key therefore ends the claim, and the factory's result is then not stored.
@@ -30,7 +43,6 @@ internal sealed class Claim
     private readonly TimeSpan _lease;
     private readonly long _readAt;
     private HybridEntry? _old;
-    private EntryVersion _version;
     private int _attempts = Attempts;
 
     /// <summary>
@@ -41,12 +53,12 @@ internal sealed class Claim
 
     /// <summary>The claim was taken, and a later read has not found it.</summary>
     private bool _isLost;
-    private bool _hasFactorySucceeded;
+    private OldObject _fate;
 
     private Claim(HybridStore store, byte[] key, HybridEntry? held, bool keepsObject)
     {
         (_store, _key, _lease, _readAt) = (store, key, LeaseOf(store.Options), store.Time.GetTimestamp());
-        _version = held?.Version ?? default;
+        Version = held?.Version ?? default;
         Number = StartedAt = store.NextMoment();
         _old = keepsObject ? held : null;
     }
@@ -59,6 +71,9 @@ internal sealed class Claim
 
     /// <summary>See <see cref="Borrow"/>. Its holder may only call <see cref="StoreAsync"/>.</summary>
     public bool IsBorrowed { get; private init; }
+
+    /// <summary>The version of the entry as this claim has last written or found it.</summary>
+    public EntryVersion Version { get; private set; }
 
     /// <summary>The milliseconds since the claim was taken or borrowed.</summary>
     public long Passed => (long)_store.Time.GetElapsedTime(_readAt).TotalMilliseconds;
@@ -99,11 +114,13 @@ internal sealed class Claim
     )
     {
         var claim = new Claim(store, key, held, keepsObject);
-        var (value, milliseconds) = claim.Present();
-        var reply = await store.RunAtomicAsync(key, claim._version, value, milliseconds).ConfigureAwait(false);
+        var claimed = claim.Present();
+        var reply = await store
+            .RunAtomicAsync(key, claim.Version, claimed.ToBytes(), claimed.Remaining, claimed.Window)
+            .ConfigureAwait(false);
         if (reply.Outcome == AtomicOutcome.Changed)
         {
-            (claim._version, claim._wasTaken) = (reply.Version, true);
+            (claim.Version, claim._wasTaken) = (reply.Version, true);
             return (claim, reply.Outcome);
         }
 
@@ -131,8 +148,7 @@ internal sealed class Claim
                 return;
             }
 
-            var (value, milliseconds) = Present();
-            if (!await TryReplaceAsync(value, milliseconds).ConfigureAwait(false) && !await TryFindAsync().ConfigureAwait(false) && _isLost)
+            if (!await TryReplaceAsync(Present()).ConfigureAwait(false) && !await TryFindAsync().ConfigureAwait(false) && _isLost)
             {
                 return;
             }
@@ -140,19 +156,15 @@ internal sealed class Claim
     }
 
     /// <summary>Lets other callers claim the key at once. Until one does, <see cref="StoreAsync"/> still succeeds.</summary>
-    public async Task YieldAsync()
-    {
-        var (value, milliseconds) = Present(isClaimed: false);
-        await TryReplaceAsync(value, milliseconds).ConfigureAwait(false);
-    }
+    public Task YieldAsync() => TryReplaceAsync(Present(isClaimed: false)).AsTask();
 
     /// <summary>Stores the object, unless the claim is lost.</summary>
-    public async ValueTask<bool> StoreAsync(ReadOnlyMemory<byte> value, long milliseconds)
+    public async ValueTask<bool> StoreAsync(ReadOnlyMemory<byte> value, long milliseconds, long window = 0)
     {
         using var operation = Operation.BeginTraced(Operation.Set);
         try
         {
-            var outcome = await ReplaceAsync(value, milliseconds).ConfigureAwait(false);
+            var outcome = await ReplaceAsync(value, milliseconds, window).ConfigureAwait(false);
             switch (outcome)
             {
                 case AtomicOutcome.Changed:
@@ -174,25 +186,14 @@ internal sealed class Claim
         }
     }
 
-    /// <summary>
-    /// Releases the claim without storing a new object. An old object counts as fresh for up to one more lease, which delays the next
-    /// attempt, but its entry does not live longer.
-    /// </summary>
-    /// <param name="hasFactorySucceeded">The old object stays as it is, and gains no time.</param>
-    public async Task ReleaseAsync(bool hasFactorySucceeded = false)
+    /// <summary>Releases the claim without storing a new object.</summary>
+    public async Task ReleaseAsync(OldObject fate = OldObject.Stays)
     {
-        _hasFactorySucceeded = hasFactorySucceeded;
+        _fate = fate;
         if (!await TryReleaseAsync().ConfigureAwait(false) && !_isLost)
         {
             ReleaseInBackground();
         }
-    }
-
-    /// <summary>Releases the claim and removes the old object.</summary>
-    public Task DiscardAsync()
-    {
-        _old = null;
-        return ReleaseAsync();
     }
 
     /// <summary>
@@ -203,52 +204,64 @@ internal sealed class Claim
             (await TryFindAsync().ConfigureAwait(false) && await TryReleaseAsync().ConfigureAwait(false)) || _isLost
         );
 
-    private ValueTask<bool> TryReleaseAsync()
+    private ValueTask<bool> TryReleaseAsync() => TryReplaceAsync(Released() is { Remaining: > 0 } kept ? kept : null);
+
+    /// <summary>The entry after the release; null for none.</summary>
+    private HybridEntry? Released()
     {
-        if (_old is not { } old || (old.Remaining != Expiration.Never && old.Remaining <= Passed))
+        if (_old?.After(Passed) is not { } aged)
         {
-            return TryReplaceAsync(null, 0);
+            return null;
         }
 
-        var lease = _hasFactorySucceeded ? 0 : (long)_lease.TotalMilliseconds;
-        var remaining = old.Remaining == Expiration.Never ? Expiration.Never : old.Remaining - Passed;
-        var fresh = Math.Min(Math.Max(old.FreshFor - Passed, lease), remaining);
-        var kept = old with
+        var old = aged with { Claim = 0, Claimant = 0 };
+        var fresh = Math.Min(Math.Max(old.FreshFor, (long)_lease.TotalMilliseconds), old.Remaining);
+        return _fate switch
         {
-            Claim = 0,
-            Claimant = 0,
-            Lifetime = _hasFactorySucceeded ? old.Lifetime : fresh,
-            Staleness = Math.Max(0, remaining - fresh),
+            OldObject.StandsIn when !old.IsRetired => old with { Lifetime = fresh, Staleness = old.Remaining - fresh },
+            OldObject.Retires => old.LimitStaleness(0) with { Lifetime = 0 },
+            _ => old,
         };
-        return TryReplaceAsync(kept.ToBytes(), remaining);
     }
 
-    /// <summary>Builds the value and the lifetime of the claimed entry. The freshness of an old object is not extended.</summary>
-    private (ReadOnlyMemory<byte> Value, long Milliseconds) Present(bool isClaimed = true)
+    /// <summary>The claimed entry. It outlives the lease, but the freshness of an old object is not extended.</summary>
+    private HybridEntry Present(bool isClaimed = true)
     {
         var (number, claimant) = isClaimed ? (Number, _store.Self) : default;
         var shortest = 2 * (long)_lease.TotalMilliseconds;
-        if (_old is not { } old)
+        if (_old?.After(Passed) is not { } old)
         {
-            return (new HybridEntry { Claim = number, Claimant = claimant }.ToBytes(), shortest);
+            return new HybridEntry
+            {
+                Claim = number,
+                Claimant = claimant,
+                Remaining = shortest,
+            };
         }
 
-        var remaining = old.Remaining == Expiration.Never ? Expiration.Never : Math.Max(old.Remaining - Passed, shortest);
-        var staleness = old.Remaining == Expiration.Never ? old.Staleness : remaining - (old.FreshFor - Passed);
-        return ((old with { Claim = number, Claimant = claimant, Staleness = staleness }).ToBytes(), remaining);
+        var remaining = Math.Max(old.Remaining, shortest);
+        return old with
+        {
+            Claim = number,
+            Claimant = claimant,
+            Remaining = remaining,
+            Staleness = remaining - old.FreshFor,
+            Window = old.Window > 0 && isClaimed ? Math.Max(old.Window, shortest) : old.Window,
+        };
     }
 
-    private async ValueTask<bool> TryReplaceAsync(ReadOnlyMemory<byte>? value, long milliseconds) =>
-        await ReplaceAsync(value, milliseconds).ConfigureAwait(false) == AtomicOutcome.Changed;
+    /// <summary>Stores an entry, or removes the present one for null.</summary>
+    private async ValueTask<bool> TryReplaceAsync(HybridEntry? entry) =>
+        await ReplaceAsync(entry?.ToBytes(), entry?.Remaining ?? 0, entry?.Window ?? 0).ConfigureAwait(false) == AtomicOutcome.Changed;
 
-    private async ValueTask<AtomicOutcome> ReplaceAsync(ReadOnlyMemory<byte>? value, long milliseconds)
+    private async ValueTask<AtomicOutcome> ReplaceAsync(ReadOnlyMemory<byte>? value, long milliseconds, long window)
     {
         for (var attempt = 1; ; attempt++)
         {
-            var reply = await _store.RunAtomicAsync(_key, _version, value, milliseconds).ConfigureAwait(false);
+            var reply = await _store.RunAtomicAsync(_key, Version, value, milliseconds, window).ConfigureAwait(false);
             if (reply.Outcome == AtomicOutcome.Changed)
             {
-                _version = reply.Version;
+                Version = reply.Version;
                 return reply.Outcome;
             }
 
@@ -273,7 +286,7 @@ internal sealed class Claim
             return false;
         }
 
-        (_version, _wasTaken) = (entry.Version, true);
+        (Version, _wasTaken) = (entry.Version, true);
         return true;
     }
 }

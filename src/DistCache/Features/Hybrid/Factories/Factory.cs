@@ -8,8 +8,8 @@ namespace DistCache.Hybrid;
 /// <param name="Revise">Applies the options and tags as the function has left them; null if it cannot change them.</param>
 internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Func<FactoryRequest<T>, FactoryRequest<T>>? Revise)
 {
-    /// <summary>The function has a <see cref="FactoryLink"/>.</summary>
-    public bool IsLinked { get; init; }
+    /// <summary>Null unless the function belongs to <see cref="LinkedCalls"/>.</summary>
+    public FactoryLink? Link { get; init; }
 
     /// <summary>The function makes no object. It is called only to report a miss to <c>TryGetAsync</c>.</summary>
     public bool IsProbe { get; init; }

@@ -49,6 +49,26 @@ internal sealed record FactoryRequest<T>(
             Settings = Settings with { Flags = Settings.Flags | HybridCacheEntryFlags.DisableDistributedCacheWrite },
         };
 
+    /// <summary>The same request for an object that is cached nowhere.</summary>
+    public FactoryRequest<T> AsUncached() => this with { Settings = Settings with { Flags = Settings.Flags | ContextCall.Writes } };
+
+    /// <summary>The same request with a sliding expiration, if that can end the object before its absolute expiration does.</summary>
+    public FactoryRequest<T> WithSlidingExpiration(TimeSpan? sliding)
+    {
+        if (sliding is not { } time || Settings is { Lifetime: 0 } or { WritesCluster: false, WritesLocally: false })
+        {
+            return this;
+        }
+
+        var window = HybridSettings.ToMilliseconds(time);
+        if (window > Settings.Lifetime && Scope.Store.UnusedWindows.TryPass())
+        {
+            Log.SlidingExpirationUnused(Scope.Store.Logger, time, typeof(T), TimeSpan.FromMilliseconds(Settings.Lifetime));
+        }
+
+        return window < Settings.Lifetime ? this with { Settings = Settings with { Window = window } } : this;
+    }
+
     /// <summary>The entry with its object for this shape of the type; null if it has only objects of other shapes.</summary>
     public HybridEntry? Select(in HybridEntry entry) => EntryShapes.Select(Scope, Serializer, entry, canLoad: true, tags: null, out _);
 
@@ -118,6 +138,7 @@ internal sealed record FactoryRequest<T>(
             Lifetime = Settings.Lifetime,
             Staleness = Remaining - Settings.Lifetime,
             Remaining = Remaining,
+            Window = Settings.Window,
             Tags = Tags,
         };
         var writer = new ArrayBufferWriter<byte>();
@@ -137,7 +158,7 @@ internal sealed record FactoryRequest<T>(
         }
 
         shape?.Stamp(writer.WrittenMemory[headBytes..], writer);
-        var entry = HybridEntry.Read(writer.WrittenMemory, default, Remaining);
+        var entry = HybridEntry.Read(writer.WrittenMemory, default, Remaining) with { Window = Settings.Window };
         var content = entry.Content;
         if (!IsAdmitted(value, content))
         {

@@ -1,14 +1,10 @@
-using System.Diagnostics.CodeAnalysis;
-using System.Runtime.ExceptionServices;
-using DistCache.Diagnostics;
-using DistCache.Entries;
 using DistCache.Protocol;
-using DistCache.Serialization;
 
 namespace DistCache.Hybrid;
 
 /// <summary>
-/// The work of a <see cref="Flight"/>: wait for another node's factory or claim the key, run the factory, and store its object.
+/// The work of a <see cref="Flight"/>: wait for another node's factory, or claim the key and run the factory. A
+/// <see cref="FactoryEnding{T}"/> does the rest.
 /// </summary>
 /// <param name="flight">The flight.</param>
 /// <param name="request">What the first caller asked for.</param>
@@ -55,7 +51,7 @@ internal sealed class ObjectMaker<T>(
 
             if (readsCluster && held is { } claimed && _store.IsClaimed(claimed))
             {
-                if ((factory.Batch is not null || factory.IsLinked) && wait.IsOvertaken(claimed.Claim))
+                if ((factory.Batch is not null || factory.Link is not null) && wait.IsOvertaken(claimed.Claim))
                 {
                     // Such factories may never store an object. All instances would then take turns, for every call.
                     return await MakeAsync(Claim.Borrow(_store, request.EntryKey, claimed, claimed.Claim), held).ConfigureAwait(false);
@@ -64,14 +60,14 @@ internal sealed class ObjectMaker<T>(
                 factory.Batch?.EndLookup();
                 await wait.PauseAsync(left, abandoned).ConfigureAwait(false);
             }
-            else if (_store.LeavesOtherShape(typeof(T)) && HasOtherShape(held))
+            else if (_store.LeavesOtherShape(typeof(T)) && FactoryEnding<T>.HasOtherShape(flight, request, held))
             {
                 // Such a factory runs at every read. Taking and releasing a claim would rewrite the stored object twice each time.
                 return await MakeAsync(Claim.BorrowUnchanged(_store, request.EntryKey, held.Value), held).ConfigureAwait(false);
             }
             else
             {
-                var (claim, outcome) = await TakeClaimAsync(held, HasUnremovedObject(held)).ConfigureAwait(false);
+                var (claim, outcome) = await TakeClaimAsync(held, keepsObject: _scope.HasFallback(held)).ConfigureAwait(false);
                 if (claim is not null || outcome != AtomicOutcome.NotExpected)
                 {
                     _storesWithoutClaim = outcome == AtomicOutcome.NotUpgraded;
@@ -162,7 +158,13 @@ internal sealed class ObjectMaker<T>(
         var startedAt = flight.Start(claim);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(abandoned);
         var renewal = claim is { IsBorrowed: false } ? RenewAsync(claim, stop.Token) : Task.CompletedTask;
-        T value;
+        var ending = new FactoryEnding<T>(flight, request, factory, claim, held)
+        {
+            StartedAt = startedAt,
+            StoresWithoutClaim = _storesWithoutClaim,
+            HasClusterFailed = _hasClusterFailed,
+        };
+        FactoryEnding<T>.Result? result = null;
         Exception? failure = null;
         try
         {
@@ -172,31 +174,25 @@ internal sealed class ObjectMaker<T>(
                 await _store.Time.Yield();
             }
 
-            using var run = FactoryRun.Begin(flight);
-            value = await factory.RunAsync(_store, abandoned).ConfigureAwait(false);
+            T value;
+            using (FactoryRun.Begin(flight))
+            {
+                value = await factory.RunAsync(_store, abandoned).ConfigureAwait(false);
+            }
+
+            result = ending.Serialize(value);
         }
         catch (Exception exception)
         {
-            (value, failure) = (default!, exception);
+            failure = exception;
         }
 
+        flight.EndSerialization();
         await _store.Time.CancelAsync(stop).ConfigureAwait(false);
         await renewal.ConfigureAwait(false);
-        if (failure is not null)
-        {
-            return await FallBackAsync(failure, claim, held).ConfigureAwait(false);
-        }
-
-        var final = factory.Revise?.Invoke(request) ?? request;
-        if (HasOtherShape(held) && TryUseOtherShape(request with { Tags = final.Tags }, value, held.Value, out var stored))
-        {
-            _store.NoteReload(typeof(T), leavesOtherShape: true);
-            await ReleaseAsync(claim, hasFactorySucceeded: true).ConfigureAwait(false);
-            var hasRemovedTag = EntryShapes.IsRemovedFor(_scope, final.Tags, held.Value);
-            return new Made<T>(stored, Serialized: null, IsOfOtherShape: true, HasRemovedTag: hasRemovedTag);
-        }
-
-        return await StoreAsync(final, value, startedAt, claim, held).ConfigureAwait(false);
+        return await (
+            failure is null ? ending.StoreAsync(result!) : ending.FallBackAsync(failure, hasCallers: !abandoned.IsCancellationRequested)
+        ).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -210,161 +206,4 @@ internal sealed class ObjectMaker<T>(
             await claim.YieldAsync().ConfigureAwait(false);
         }
     }
-
-    /// <summary>Whether the factory runs only because of the stored object's shape, and may be unable to reload that object.</summary>
-    private bool HasOtherShape([NotNullWhen(true)] HybridEntry? held) =>
-        !flight.IsRefresh && !_scope.IsOfSource && held is { } entry && EntryShapes.HasOtherShape(request, entry);
-
-    /// <summary>
-    /// Reads the stored object if the factory's result is empty. That object is not cached for this shape, so a factory that can reload it
-    /// still runs. A result that equals the stored object, such as an empty list, counts as reloaded.
-    /// </summary>
-    private bool TryUseOtherShape(FactoryRequest<T> tagged, T result, in HybridEntry held, [MaybeNullWhen(false)] out T stored)
-    {
-        stored = default;
-        var defaults = TypeShape.Of(request.Serializer)!.Defaults;
-        return defaults.IsEmpty(result)
-            && EntryShapes.TryReadOtherShape(tagged, held, out stored)
-            && !defaults.SerializeAlike(result, stored)
-            && _scope.Losses.AdmitsShape(typeof(T), ShapeFit.Other);
-    }
-
-    private async Task<Made<T>> StoreAsync(FactoryRequest<T> final, T value, ulong startedAt, Claim? claim, HybridEntry? held)
-    {
-        var settings = final.Settings;
-        var needsBytes = settings.WritesCluster || settings.WritesLocally || !FactoryRequest<T>.IsShared;
-        var packed = needsBytes
-            ? final.TryPack(value, startedAt, origin: flight.IsRefresh ? held!.Value.Origin : claim?.Number ?? 0)
-            : null;
-        var isStored = false;
-        if (packed is not null && settings is { WritesCluster: true, Lifetime: > 0 })
-        {
-            // Reuse the current placeholder: a new one would invalidate the objects that other processes keep under it.
-            var hasPlaceholder =
-                settings.ReadsCluster && packed.Stored.IsPlaceholder && claim is { IsBorrowed: true } && held is { IsPlaceholder: true };
-            packed = hasPlaceholder ? packed with { Stored = held!.Value } : JoinOtherShapes(packed, claim, held);
-            isStored =
-                hasPlaceholder
-                || (!packed.IsLeftOut && await TryStoreInTurnAsync(packed.Bytes, packed.Stored.Remaining, claim).ConfigureAwait(false));
-        }
-
-        if (!settings.StoresResult && !flight.IsRefresh && claim is { IsBorrowed: false })
-        {
-            // The factory has kept its result out of the cluster. Removing the entry would invalidate a local-only result.
-            await (
-                settings is { WritesLocally: true, Lifetime: > 0 }
-                    ? claim.YieldAsync()
-                    : ReleaseUnusedAsync(claim, held, isOutdated: factory.IsLinked)
-            ).ConfigureAwait(false);
-        }
-        else if (!isStored)
-        {
-            // Release the claim, if it is still held, so that other nodes need not wait for its lease to end.
-            await ReleaseAsync(claim, packed is { IsLeftOut: true }).ConfigureAwait(false);
-        }
-
-        if (packed is not null && _hasClusterFailed && _scope.Settings.IgnoresFailedWrites)
-        {
-            _store.ReportIgnoredWrite(exception: null);
-            final = final.AsLocalOnly();
-        }
-
-        // A caller that does not read the cluster keeps its object locally even if a concurrent factory prevented storing it.
-        if (packed is not null && (isStored || packed.IsLeftOut || !final.Settings.WritesCluster || !settings.ReadsCluster))
-        {
-            flight.Keep(final, value, packed);
-        }
-
-        var hasRemovedTag = final.Tags.Length > request.Tags.Length && _store.IsRemoved(startedAt, final.Tags.Span, _scope.Everything);
-        return new Made<T>(value, packed?.Serialized, IsRefused: packed is { Serialized: null }, HasRemovedTag: hasRemovedTag);
-    }
-
-    /// <summary>
-    /// Keeps the fresh objects that this caller could not use. A factory that is meant to replace a fresh object keeps none.
-    /// </summary>
-    private PackedObject JoinOtherShapes(PackedObject packed, Claim? claim, HybridEntry? held)
-    {
-        if (flight.IsRefresh || held is not { } old)
-        {
-            return packed;
-        }
-
-        old = old.Remaining == Expiration.Never ? old : old with { Remaining = old.Remaining - (claim?.Passed ?? 0) };
-        if (EntryShapes.HasOtherShape(request, old))
-        {
-            packed = EntryShapes.Join(request, old, packed, hasClaim: claim is not null);
-            _store.NoteReload(typeof(T), packed.IsLeftOut);
-        }
-
-        return packed;
-    }
-
-    /// <summary>The large objects of a batch take turns. Their claims are renewed meanwhile.</summary>
-    private async ValueTask<bool> TryStoreInTurnAsync(ReadOnlyMemory<byte> bytes, long milliseconds, Claim? claim)
-    {
-        if (factory.Batch?.Window is not { } window || bytes.Length <= window.UnpacedBytes)
-        {
-            return await TryStoreAsync(bytes, milliseconds, claim).ConfigureAwait(false);
-        }
-
-        using var stop = new CancellationTokenSource();
-        var renewal = claim is { IsBorrowed: false } ? claim.RenewAsync(stop.Token) : Task.CompletedTask;
-        using var turn = await window.Writes.TakeTurnAsync(bytes.Length).ConfigureAwait(false);
-        await _store.Time.CancelAsync(stop).ConfigureAwait(false);
-        await renewal.ConfigureAwait(false);
-        return turn.HasSucceeded = await TryStoreAsync(bytes, milliseconds, claim).ConfigureAwait(false);
-    }
-
-    private async ValueTask<bool> TryStoreAsync(ReadOnlyMemory<byte> bytes, long milliseconds, Claim? claim)
-    {
-        if (claim is not null)
-        {
-            return (!claim.IsBorrowed || !flight.IsOutdated) && await claim.StoreAsync(bytes, milliseconds).ConfigureAwait(false);
-        }
-
-        if (!_storesWithoutClaim || flight.IsOutdated)
-        {
-            return false;
-        }
-
-        await _store.TrySetAsync(request.Name, bytes, milliseconds).ConfigureAwait(false);
-        return true;
-    }
-
-    private async Task<Made<T>> FallBackAsync(Exception failure, Claim? claim, HybridEntry? held)
-    {
-        if (failure is NotLoadedException notLoaded)
-        {
-            await ReleaseUnusedAsync(claim, held, isOutdated: notLoaded.IsMissing).ConfigureAwait(false);
-            ExceptionDispatchInfo.Throw(failure);
-        }
-
-        await ReleaseAsync(claim).ConfigureAwait(false);
-        var mayFallBack = request.Settings.ReadsCluster && !abandoned.IsCancellationRequested && HasUnremovedObject(held);
-        if (!mayFallBack || request.Select(held!.Value) is not { } stale || !request.TryRead(stale, out var old))
-        {
-            ExceptionDispatchInfo.Throw(failure);
-            return null!;
-        }
-
-        if (_store.FactoryFailures.TryPass())
-        {
-            Log.FactoryFailed(_store.Logger, failure);
-        }
-
-        return new Made<T>(old, stale);
-    }
-
-    /// <summary>Releases a claim whose factory has neither failed nor stored. An outdated object must not return as a fallback.</summary>
-    private Task ReleaseUnusedAsync(Claim? claim, HybridEntry? held, bool isOutdated) =>
-        isOutdated && claim is { IsBorrowed: false } && !HasOtherShape(held)
-            ? claim.DiscardAsync()
-            : ReleaseAsync(claim, hasFactorySucceeded: true);
-
-    private static Task ReleaseAsync(Claim? claim, bool hasFactorySucceeded = false) =>
-        claim is { IsBorrowed: false } ? claim.ReleaseAsync(hasFactorySucceeded) : Task.CompletedTask;
-
-    /// <summary>Whether the entry has an object to fall back on: the object may be expired, but none of its tags was removed.</summary>
-    private bool HasUnremovedObject(HybridEntry? held) =>
-        held is { HasObject: true } old && !_store.IsRemoved(old.StartedAt, old.Tags.Span, _scope.Everything);
 }

@@ -39,11 +39,17 @@ internal abstract record KeptObject(ConcurrentDictionary<string, KeptObject> Tab
     /// <summary>From when removals of its tags count. An object that is left out of its entry is newer than that entry.</summary>
     public ulong TaggedAt { get; init; }
 
+    /// <summary>From when removals of its key count, if it is local only.</summary>
+    public ulong RemovableFrom { get; init; }
+
     /// <summary>When its local lifetime ends.</summary>
     public Deadline End { get; init; }
 
     /// <summary>From then on the entry is read again, whatever the ticket says. Never after <see cref="End"/>.</summary>
     public Deadline TrustEnd { get; init; }
+
+    /// <summary>Null if the object has no sliding expiration.</summary>
+    public SlidingUse? Sliding { get; init; }
 
     /// <summary>The count of tag removals at the time when the object's tags were last found valid.</summary>
     public long CheckedRemovals { get; set; }
@@ -68,6 +74,37 @@ internal sealed record KeptObject<T>(ConcurrentDictionary<string, KeptObject> Ta
 
     /// <summary>The serialized form of an object that callers may change, from which each caller gets its own.</summary>
     public ReadOnlyMemory<byte>? Payload { get; init; }
+}
+
+/// <summary>The sliding expiration of a kept object, as far as this process has used it. Times are in milliseconds.</summary>
+/// <param name="window">The sliding expiration.</param>
+/// <param name="time">The application's clock.</param>
+internal sealed class SlidingUse(long window, TimeProvider time)
+{
+    private long _lastUse = time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    public long Window => window;
+
+    /// <summary>Null for a window of 0.</summary>
+    public static SlidingUse? Begin(long window, TimeProvider time) => window > 0 ? new(window, time) : null;
+
+    /// <summary>Records a use. False if the object was unused in this process for its whole window.</summary>
+    /// <param name="lastUse">The previous use, in milliseconds since 1970.</param>
+    public bool TryRenew(out long lastUse)
+    {
+        (lastUse, var now) = (Volatile.Read(ref _lastUse), time.GetUtcNow().ToUnixTimeMilliseconds());
+        if (now - lastUse >= window)
+        {
+            return false;
+        }
+
+        if (now > lastUse)
+        {
+            Volatile.Write(ref _lastUse, now);
+        }
+
+        return true;
+    }
 }
 
 /// <summary>A moment by two clocks, since an application's tests may move its clock without moving the timestamps.</summary>

@@ -47,9 +47,9 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         var now = store.Time.GetTimestamp();
         return IsBefore(kept.TrustEnd, now)
             && (
-                kept.IsLocalOnly
-                    ? !readsCluster && store.Tags.KnowsRemovals(now)
-                    : store.IsCurrent(kept.Ticket, now, ref kept.ReportedRound)
+                kept.IsLocalOnly ? !readsCluster && store.Tags.KnowsRemovals(now) && TryRenewHere(kept)
+                : kept.Sliding is not { } sliding ? store.IsCurrent(kept.Ticket, now, ref kept.ReportedRound)
+                : sliding.TryRenew(out var lastUse) && store.TryRenew(kept.Ticket, now, sliding.Window, lastUse)
             )
             && HasItsTags(kept)
             && MarkUsed(kept);
@@ -69,7 +69,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
 
         if (kept.IsLocalOnly)
         {
-            return !(readsCluster && fresh?.StartedAt > kept.StartedAt) && MarkUsed(kept);
+            return !(readsCluster && fresh?.StartedAt > kept.StartedAt) && TryRenewHere(kept) && MarkUsed(kept);
         }
 
         if (fresh is not { } entry || entry.Origin != kept.Origin)
@@ -80,7 +80,13 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         if (entry.StartedAt != kept.StartedAt || HashOf(entry) != kept.PayloadHash)
         {
             // Another factory has replaced the object, but no caller has set or removed the key.
-            return !readsCluster && MarkUsed(kept);
+            return !readsCluster && TryRenewHere(kept) && MarkUsed(kept);
+        }
+
+        if (!TryRenewHere(kept) && kept.IsOnlyCopy)
+        {
+            // Hits in other processes renew only an object that is in the entry.
+            return false;
         }
 
         MarkUsed(kept);
@@ -92,6 +98,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
                 {
                     Ticket = entry.Ticket,
                     TrustEnd = TrustEndOf(kept.End, trustMilliseconds),
+                    Sliding = kept.IsOnlyCopy ? kept.Sliding : SlidingUse.Begin(entry.Window, store.Time),
                     Place = null,
                 }
             );
@@ -175,6 +182,8 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
                 : 0UL
         );
 
+    private static bool TryRenewHere(KeptObject kept) => kept.Sliding?.TryRenew(out _) != false;
+
     private static bool MarkUsed(KeptObject kept)
     {
         // Test before writing: otherwise every hit on every thread would invalidate the CPU cache line.
@@ -199,6 +208,10 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         // An only copy counts by its serialized length, because applications rely on how many of them fit.
         var surplus =
             FactoryRequest<T>.IsShared && !isOnlyCopy ? RetainedSize.Of(value, serialized.Payload.Length) - serialized.Payload.Length : 0;
+
+        // The windows differ if the entry has objects of other shapes. The shorter one counts, and 0 means none.
+        var (own, shared) = (serialized.Window, stored.Window);
+        var window = own == 0 || shared == 0 ? own + shared : Math.Min(own, shared);
         return new(_objects, key, BytesOf(key, serialized) + surplus)
         {
             IsOnlyCopy = isOnlyCopy,
@@ -210,7 +223,9 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
             Origin = stored.Origin,
             Tags = stored.Tags.ToArray(),
             TaggedAt = serialized.StartedAt,
+            RemovableFrom = Math.Max(serialized.StartedAt, serialized.Version.Clock),
             End = end,
+            Sliding = SlidingUse.Begin(window, store.Time),
         };
     }
 

@@ -83,6 +83,8 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
 
     public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => _reader.IsCurrent(ticket, now, ref reportedRound);
 
+    public bool TryRenew(in EntryTicket ticket, long now, long window, long lastUse) => _reader.TryRenew(ticket, now, window, lastUse);
+
     public bool TryWriteAlone(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
         gate.IsOpen && context.Routing.Current.Owners.Length == 1 && _loneWriter.SetIfCapacity(key, value, expiration) == LoneWrite.Stored;
 

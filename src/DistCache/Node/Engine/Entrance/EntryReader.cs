@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Runtime.CompilerServices;
 using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Near;
@@ -196,6 +197,35 @@ internal sealed class EntryReader(
     /// <inheritdoc cref="IEntries.IsCurrent"/>
     public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound)
     {
+        if (!TryUse(ticket, now))
+        {
+            return false;
+        }
+
+        if (accesses.Round is var round && round != reportedRound)
+        {
+            reportedRound = round;
+            accesses.UsedNearCopy(ticket.Key.Span, new EntryInfo(ticket.Version, Expiration.None, 0, EntryFlags.None));
+        }
+
+        return true;
+    }
+
+    /// <inheritdoc cref="IEntries.TryRenew"/>
+    public bool TryRenew(in EntryTicket ticket, long now, long window, long lastUse)
+    {
+        if (!TryUse(ticket, now))
+        {
+            return false;
+        }
+
+        accesses.UsedNearCopy(ticket.Key.Span, new EntryInfo(ticket.Version, new(Expiration.Never, window), lastUse, EntryFlags.None));
+        return true;
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private bool TryUse(in EntryTicket ticket, long now)
+    {
         if (ticket.Generation == 0)
         {
             return false;
@@ -217,12 +247,6 @@ internal sealed class EntryReader(
         }
 
         nearCopies.CountHit(ticket);
-        if (accesses.Round is var round && round != reportedRound)
-        {
-            reportedRound = round;
-            accesses.UsedNearCopy(ticket.Key.Span, new EntryInfo(ticket.Version, Expiration.None, 0, EntryFlags.None));
-        }
-
         return true;
     }
 

@@ -53,6 +53,13 @@ internal interface IEntries
     /// </param>
     bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound);
 
+    /// <summary>Like <see cref="IsCurrent"/>, for an entry with a sliding expiration. True renews it on all owners, in the background.</summary>
+    /// <param name="ticket">The entry's ticket.</param>
+    /// <param name="now">The current timestamp of the node's clock.</param>
+    /// <param name="window">The sliding expiration in milliseconds.</param>
+    /// <param name="lastUse">The caller's previous use of the entry, in milliseconds since 1970.</param>
+    bool TryRenew(in EntryTicket ticket, long now, long window, long lastUse);
+
     /// <summary>
     /// Stores an entry at once if this node has started, is the only member and need not wait for its disk tier. False if nothing was
     /// stored for certain.

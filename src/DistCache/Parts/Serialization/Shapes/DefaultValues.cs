@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Collections;
 using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
@@ -5,6 +6,7 @@ using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
+using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Serialization;
 
@@ -39,6 +41,30 @@ internal sealed class DefaultValues(JsonSerializerOptions writing, JsonSerialize
 
     /// <summary>Whether a value is null, an empty collection, or an object whose members all have their initial values.</summary>
     public bool IsEmpty(object? value) => Holds(() => IsEmpty(value, new HashSet<object>(ReferenceEqualityComparer.Instance)));
+
+    /// <summary>
+    /// The same for any serializer. Only the serializer knows which members count, so an object is empty if it is written like a new one.
+    /// </summary>
+    public static bool IsEmpty<T>(T value, IHybridCacheSerializer<T> serializer)
+    {
+        return TypeShape.Of(serializer)?.Defaults.IsEmpty(value)
+            ?? Holds(() =>
+                IsZero(value)
+                || (
+                    value is IEnumerable collection
+                        ? !collection.Cast<object?>().Any()
+                        : JsonFormat.StandardDefaults?.TryCreateEmpty(value.GetType()) is T empty
+                            && Write(empty).SequenceEqual(Write(value))
+                )
+            );
+
+        ReadOnlySpan<byte> Write(T one)
+        {
+            var writer = new ArrayBufferWriter<byte>();
+            serializer.Serialize(one, writer);
+            return writer.WrittenSpan;
+        }
+    }
 
     public bool SerializeAlike<T>(T first, T second) => Holds(() => AreEqual(typeof(T), first, second));
 

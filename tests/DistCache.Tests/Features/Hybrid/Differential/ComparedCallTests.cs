@@ -85,6 +85,27 @@ internal sealed class ComparedCallTests
         );
     }
 
+    [Test]
+    public async Task Removal_WithACancelledToken_StillRemoves([Values] bool isOurs, [Values("key", "keys", "tag")] string removal)
+    {
+        await using var services = Create(isOurs);
+        var (cache, cancelled) = (services.GetRequiredService<HybridCache>(), new CancellationToken(canceled: true));
+        await cache.SetAsync("299", 1, tags: ["t"]);
+
+        await (
+            removal switch
+            {
+                "key" => cache.RemoveAsync("299", cancelled),
+                "keys" => cache.RemoveAsync(Enumerable.Range(0, 300).Select(static key => $"{key}"), cancelled),
+                _ => cache.RemoveByTagAsync("t", cancelled),
+            }
+        )
+            .AsTask()
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        Assert.That(await cache.GetOrCreateAsync("299", static _ => new ValueTask<int>(2), tags: ["t"]), Is.EqualTo(2));
+    }
+
     /// <summary>The difference is deliberate: the check of the round trip reads the first 100 objects, and then every 32nd.</summary>
     [TestCase(false, 0)]
     [TestCase(true, 101)]

@@ -184,6 +184,17 @@ internal sealed class AnyCacheTests(CacheKind kind) : ExtensionTest(kind)
     }
 
     [Test]
+    public async Task Context_SlidingExpiration_EndsAnUnusedObject([Values(null, 1, 7)] int? minutes)
+    {
+        await DecideAsync("old", context =>
+            (context.SlidingExpiration, context.Expiration) = (TimeSpan.FromMinutes(2), minutes * TimeSpan.FromMinutes(1))
+        );
+        Assert.That(await DecideAsync("new"), Is.EqualTo("old"));
+        Time.Advance(TimeSpan.FromMinutes(Math.Min(2, minutes ?? 2)) + TimeSpan.FromSeconds(1));
+        Assert.That(await DecideAsync("new"), Is.EqualTo("new"));
+    }
+
+    [Test]
     public async Task Context_Tags_JoinThoseOfTheCall([Values("t1", "late", "other")] string removed)
     {
         await DecideAsync("old", static context => context.Tags.Add("late"));

@@ -1,0 +1,244 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Runtime.ExceptionServices;
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+using DistCache.Serialization;
+
+namespace DistCache.Hybrid;
+
+/// <summary>Ends one run of a factory: stores its result, or decides what becomes of the old object.</summary>
+/// <param name="flight">The flight.</param>
+/// <param name="request">What the first caller asked for.</param>
+/// <param name="factory">The first caller's factory.</param>
+/// <param name="claim">The claim under which the factory runs and its result is stored; null for none.</param>
+/// <param name="held">The entry when the factory started.</param>
+internal sealed class FactoryEnding<T>(Flight flight, FactoryRequest<T> request, Factory<T> factory, Claim? claim, HybridEntry? held)
+{
+    /// <summary>The attempts to retire an object under another factory's claim, whose renewal may get in between.</summary>
+    private const int RetireAttempts = 3;
+
+    private readonly CacheScope _scope = request.Scope;
+    private readonly HybridStore _store = request.Scope.Store;
+
+    /// <summary>The moment from which removals of the result's tags count.</summary>
+    public required ulong StartedAt { get; init; }
+
+    /// <summary>While a node of release 0.1 is a member there are no claims, and each node stores its own object.</summary>
+    public required bool StoresWithoutClaim { get; init; }
+
+    /// <summary>The cluster has failed to answer the read or to take the claim, so the object cannot be stored.</summary>
+    public required bool HasClusterFailed { get; init; }
+
+    /// <summary>
+    /// The old object may be the only copy of what the application has set, and its readers' factories may be unable to load it. So a
+    /// refresh replaces it only with an object that has data.
+    /// </summary>
+    private bool GuardsOldObject => flight.IsRefresh && !_scope.IsOfSource;
+
+    /// <summary>The fate of the old object if the factory knows that it is out of date. Another build may still need its own.</summary>
+    private OldObject Outdated => HasOtherShape(flight, request, held) ? OldObject.Stays : OldObject.Retires;
+
+    /// <summary>Whether the factory runs only because of the stored object's shape, and may be unable to reload that object.</summary>
+    public static bool HasOtherShape(Flight flight, FactoryRequest<T> request, [NotNullWhen(true)] HybridEntry? held) =>
+        !flight.IsRefresh && !request.Scope.IsOfSource && held is { } entry && EntryShapes.HasOtherShape(request, entry);
+
+    /// <summary>Does everything that runs the getters of the factory's result.</summary>
+    public Result Serialize(T value)
+    {
+        var final = factory.Revise?.Invoke(request) ?? request;
+        if (HasOtherShape(flight, request, held) && TryUseOtherShape(request with { Tags = final.Tags }, value, held.Value, out var stored))
+        {
+            return new Result(final, stored, Packed: null, IsOfOtherShape: true);
+        }
+
+        if (GuardsOldObject && DefaultValues.IsEmpty(value, request.Serializer))
+        {
+            final = final.AsUncached();
+        }
+
+        var needsBytes = final.Settings.WritesCluster || final.Settings.WritesLocally || !FactoryRequest<T>.IsShared;
+        var packed = needsBytes
+            ? final.TryPack(value, StartedAt, origin: flight.IsRefresh ? held!.Value.Origin : claim?.Number ?? 0)
+            : null;
+        return new Result(GuardsOldObject && packed is { Serialized: null } ? final.AsUncached() : final, value, packed);
+    }
+
+    public async Task<Made<T>> StoreAsync(Result result)
+    {
+        var (final, value, packed, isOfOtherShape) = result;
+        if (isOfOtherShape)
+        {
+            _store.NoteReload(typeof(T), leavesOtherShape: true);
+            await ReleaseAsync(OldObject.Stays).ConfigureAwait(false);
+            var isRemoved = EntryShapes.IsRemovedFor(_scope, final.Tags, held!.Value);
+            return new Made<T>(value, Serialized: null, IsOfOtherShape: true, HasRemovedTag: isRemoved);
+        }
+
+        var (settings, isStored) = (final.Settings, false);
+        if (packed is not null && settings is { WritesCluster: true, Lifetime: > 0 })
+        {
+            // Reuse the current placeholder: a new one would invalidate the objects that other processes keep under it.
+            var hasPlaceholder =
+                settings.ReadsCluster && packed.Stored.IsPlaceholder && claim is { IsBorrowed: true } && held is { IsPlaceholder: true };
+            packed = hasPlaceholder ? packed with { Stored = held!.Value } : JoinOtherShapes(packed);
+            isStored = hasPlaceholder || (!packed.IsLeftOut && await TryStoreInTurnAsync(packed).ConfigureAwait(false));
+        }
+
+        if (!isStored)
+        {
+            await ReleaseUnusedAsync(settings).ConfigureAwait(false);
+            if (claim is { IsBorrowed: false } && packed?.Serialized is { } serialized)
+            {
+                // The released entry leaves a tombstone when it expires, which must not end a local-only result.
+                packed = packed with { Serialized = serialized with { Version = claim.Version } };
+            }
+        }
+
+        if (packed is not null && HasClusterFailed && _scope.Settings.IgnoresFailedWrites)
+        {
+            _store.ReportIgnoredWrite(exception: null);
+            final = final.AsLocalOnly();
+        }
+
+        // A caller that does not read the cluster keeps its object locally even if a concurrent factory prevented storing it.
+        if (packed is not null && (isStored || packed.IsLeftOut || !final.Settings.WritesCluster || !settings.ReadsCluster))
+        {
+            flight.Keep(final, value, packed);
+        }
+
+        var hasRemovedTag = final.Tags.Length > request.Tags.Length && _store.IsRemoved(StartedAt, final.Tags.Span, _scope.Everything);
+        return new Made<T>(value, packed?.Serialized, IsRefused: packed is { Serialized: null }, HasRemovedTag: hasRemovedTag);
+    }
+
+    /// <summary>Returns the old object if it may stand in, and throws the failure otherwise.</summary>
+    /// <param name="failure">What the factory has thrown.</param>
+    /// <param name="hasCallers">False if the factory's token was cancelled because all callers have left.</param>
+    public async Task<Made<T>> FallBackAsync(Exception failure, bool hasCallers)
+    {
+        var fate = failure switch
+        {
+            _ when factory.Link?.Context is { IsFailureFinal: true } => OldObject.Retires,
+            NotLoadedException notLoaded => notLoaded.IsMissing ? Outdated : OldObject.Stays,
+            OperationCanceledException when !hasCallers => OldObject.Stays,
+            _ => OldObject.StandsIn,
+        };
+        await ReleaseAsync(fate).ConfigureAwait(false);
+        if (factory.Link?.Context is { IsFailureFinal: true } && request.Settings.StoresResult && claim is not { IsBorrowed: false })
+        {
+            await RetireWithoutOwnClaimAsync().ConfigureAwait(false);
+        }
+
+        var mayFallBack = fate == OldObject.StandsIn && hasCallers && request.Settings.ReadsCluster && _scope.HasFallback(held);
+        if (mayFallBack && request.Select(held!.Value) is { } stale && request.TryRead(stale, out var old))
+        {
+            if (_store.FactoryFailures.TryPass())
+            {
+                Log.FactoryFailed(_store.Logger, failure);
+            }
+
+            // The callers of a refresh have joined it only after the object had expired.
+            if (!flight.IsRefresh || stale.Remaining > claim!.Passed)
+            {
+                return new Made<T>(old, stale);
+            }
+        }
+
+        ExceptionDispatchInfo.Throw(failure);
+        return null!;
+    }
+
+    /// <summary>
+    /// Reads the stored object if the factory's result is empty. That object is not cached for this shape, so a factory that can reload it
+    /// still runs. A result that equals the stored object, such as an empty list, counts as reloaded.
+    /// </summary>
+    private bool TryUseOtherShape(FactoryRequest<T> tagged, T result, in HybridEntry entry, [MaybeNullWhen(false)] out T stored)
+    {
+        stored = default;
+        var defaults = TypeShape.Of(request.Serializer)!.Defaults;
+        return defaults.IsEmpty(result)
+            && EntryShapes.TryReadOtherShape(tagged, entry, out stored)
+            && !defaults.SerializeAlike(result, stored)
+            && _scope.Losses.AdmitsShape(typeof(T), ShapeFit.Other);
+    }
+
+    /// <summary>
+    /// Keeps the fresh objects that this caller could not use. A factory that is meant to replace a fresh object keeps none.
+    /// </summary>
+    private PackedObject JoinOtherShapes(PackedObject packed)
+    {
+        if (!flight.IsRefresh && held?.After(claim?.Passed ?? 0) is { } old && EntryShapes.HasOtherShape(request, old))
+        {
+            packed = EntryShapes.Join(request, old, packed, hasClaim: claim is not null);
+            _store.NoteReload(typeof(T), packed.IsLeftOut);
+        }
+
+        return packed;
+    }
+
+    /// <summary>The large objects of a batch take turns. Their claims are renewed meanwhile.</summary>
+    private async ValueTask<bool> TryStoreInTurnAsync(PackedObject packed)
+    {
+        if (factory.Batch?.Window is not { } window || packed.Bytes.Length <= window.UnpacedBytes)
+        {
+            return await TryStoreAsync(packed).ConfigureAwait(false);
+        }
+
+        using var stop = new CancellationTokenSource();
+        var renewal = claim is { IsBorrowed: false } ? claim.RenewAsync(stop.Token) : Task.CompletedTask;
+        using var turn = await window.Writes.TakeTurnAsync(packed.Bytes.Length).ConfigureAwait(false);
+        await _store.Time.CancelAsync(stop).ConfigureAwait(false);
+        await renewal.ConfigureAwait(false);
+        return turn.HasSucceeded = await TryStoreAsync(packed).ConfigureAwait(false);
+    }
+
+    private async ValueTask<bool> TryStoreAsync(PackedObject packed)
+    {
+        if (claim is not null)
+        {
+            return (!claim.IsBorrowed || !flight.IsOutdated)
+                && await claim.StoreAsync(packed.Bytes, packed.Stored.Remaining, packed.Stored.Window).ConfigureAwait(false);
+        }
+
+        if (!StoresWithoutClaim || flight.IsOutdated)
+        {
+            return false;
+        }
+
+        await _store.TrySetAsync(request.Name, packed).ConfigureAwait(false);
+        return true;
+    }
+
+    /// <summary>Releases the claim of a result that is not stored, so that other nodes need not wait for its lease to end.</summary>
+    private Task ReleaseUnusedAsync(EntrySettings settings) =>
+        flight.IsRefresh ? ReleaseAsync(OldObject.Retires)
+        : settings.StoresResult ? ReleaseAsync(OldObject.Stays)
+        // Removing the entry would invalidate a local-only result.
+        : settings is { WritesLocally: true, Lifetime: > 0 } && claim is { IsBorrowed: false } ? claim.YieldAsync()
+        : ReleaseAsync(factory.Link is null ? OldObject.Stays : Outdated);
+
+    private Task ReleaseAsync(OldObject fate) => claim is { IsBorrowed: false } ? claim.ReleaseAsync(fate) : Task.CompletedTask;
+
+    /// <summary>Like a removal, this ends the claim of another factory. An object that is newer than this factory stays.</summary>
+    private async Task RetireWithoutOwnClaimAsync()
+    {
+        var outcome = AtomicOutcome.NotExpected;
+        for (var attempt = 0; attempt < RetireAttempts && outcome == AtomicOutcome.NotExpected; attempt++)
+        {
+            var (_, entry) = await _store.TryReadAsync(request.EntryKey, CancellationToken.None).ConfigureAwait(false);
+            if (!_scope.HasFallback(entry) || entry.Value.IsRetired || entry.Value.StartedAt > StartedAt)
+            {
+                return;
+            }
+
+            (var taken, outcome) = await Claim.TakeAsync(_store, request.EntryKey, entry, keepsObject: true).ConfigureAwait(false);
+            await (taken?.ReleaseAsync(OldObject.Retires) ?? Task.CompletedTask).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>A factory's result, ready to be stored.</summary>
+    /// <param name="Final">The request with the options and tags that the factory has left.</param>
+    /// <param name="Value">The object for the callers.</param>
+    /// <param name="Packed">Null if the object is not serialized.</param>
+    /// <param name="IsOfOtherShape">The factory could not reload, so the value is the stored object of another shape.</param>
+    public sealed record Result(FactoryRequest<T> Final, T Value, PackedObject? Packed, bool IsOfOtherShape = false);
+}
