@@ -1,4 +1,5 @@
 using DistCache.Simulation.Application;
+using DistCache.Simulation.Application.Model;
 using DistCache.Simulation.Atomic;
 using DistCache.Simulation.Commits;
 using DistCache.Simulation.Deployments;
@@ -67,6 +68,7 @@ internal static class SwarmCatalog
             24,
             Goal.NearLease | Goal.OmittedId | Goal.FailedFactory
         ),
+        new("hybrid-model", ModelSwarm.Run, 150, 1_000, Goal.AtomicOperation | Goal.NearLease),
         new("source", SourceSwarm.Run, 3, 12, Goal.DatabaseWrite | Goal.Import),
         new("source-clients", static seed => SourceSwarm.Run(seed, clients: 2), 2, 10, Goal.DatabaseWrite),
         new("rate-limit", RateLimitSwarm.Run, 2, 12, Goal.Permit),
