@@ -23,7 +23,7 @@ public sealed class HybridOptions
 
     /// <summary>
     /// Refreshes an object in the background when it is read after 80% of its lifetime. The factory then outlives the call, so it must not
-    /// use request-scoped services. A null or empty result does not replace the object. Default: false.
+    /// use request-scoped services. A null or empty result does not replace another object. Default: false.
     /// </summary>
     public bool RefreshAhead { get; set; }
 

@@ -103,6 +103,30 @@ public sealed class HybridOptionScenarios
     }
 
     [Test]
+    public void Failure_OnANodeWithoutStaleIfError_LeavesTheFallbackToTheOthers()
+    {
+        using var shop = new Shop(static options => (options.Expiration, options.StaleIfError) = (FromSeconds(10), FromHours(1)));
+        shop.OptionsOf(1).StaleIfError = Zero;
+        shop.Await(shop.OneAsync(0, 7));
+        shop.IsDown = true;
+        shop.Simulation.Run(FromSeconds(11));
+        _ = shop.OneAsync(1, 7);
+        shop.Simulation.Run(FromSeconds(11));
+
+        Assert.That(shop.Await(shop.OneAsync(0, 7)), Is.EqualTo("7 old"));
+    }
+
+    [Test]
+    public void Removal_ThatFailsAfterItsCallerWasCancelled_IsLogged()
+    {
+        using var shop = new Shop();
+        Array.ForEach(Servers, server => shop.Simulation.Nodes[server].Crash());
+
+        Assert.That(shop.CacheOf(Client).RemoveAsync("key", new CancellationToken(canceled: true)).IsCanceled, Is.True);
+        shop.Simulation.RunUntil(() => $"{shop.Simulation.Trace}".Contains("removal failed after"), FromSeconds(10), "it warns");
+    }
+
+    [Test]
     public void FinalFailure_ReachesTheCallersThatWaitOnAnyNode([Values(0, 1, Client)] int waiter, [Values] bool timesOut)
     {
         using var shop = new Shop(static options =>

@@ -71,6 +71,10 @@ internal sealed class Shop : IDisposable
     /// <summary>Every query throws.</summary>
     public bool IsDown { get; set; }
 
+    public HybridCache CacheOf(int node) => _caches[node];
+
+    public HybridOptions OptionsOf(int node) => CacheCluster.CacheOf(Simulation.Nodes[node]).Caches.Hybrid.Options;
+
     public string[] Current(IEnumerable<int> ids) => [.. ids.Select(id => $"{id} {Row}")];
 
     /// <summary>Returns the objects in ascending order of their ids.</summary>

@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
 using DistCache.Guarding;
+using DistCache.Protocol;
 using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Hybrid;
 
@@ -214,7 +215,7 @@ internal sealed class ClusterHybridCache : HybridCache
     /// <summary>
     /// The token ends only the wait. The data have changed already, so a client that hangs up must not keep the old objects alive.
     /// </summary>
-    private static async ValueTask WaitForRemovalAsync(Task removal, CancellationToken cancellationToken)
+    private async ValueTask WaitForRemovalAsync(Task removal, CancellationToken cancellationToken)
     {
         try
         {
@@ -223,9 +224,17 @@ internal sealed class ClusterHybridCache : HybridCache
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
-            // The metrics count a removal that fails later.
-            removal.IgnoreFailure();
+            ReportFailureAsync().Forget();
             throw new OperationCanceledException(cancellationToken);
+        }
+
+        async Task ReportFailureAsync()
+        {
+            await removal.ForOneWaiter().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (removal.Exception is { } failure && _store.FailedRemovals.TryPass())
+            {
+                Log.CancelledRemovalFailed(_store.Logger, failure.InnerException!);
+            }
         }
     }
 

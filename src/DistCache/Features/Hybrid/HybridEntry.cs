@@ -113,6 +113,8 @@ internal readonly record struct HybridEntry
     /// </summary>
     public bool Continues(ulong number) => number != 0 && (Claim == number || Origin == number);
 
+    public bool HasSameObjects(in HybridEntry other) => IsNull == other.IsNull && Payload.Span.SequenceEqual(other.Payload.Span);
+
     /// <summary>The entry as it is this many milliseconds after it was read.</summary>
     public HybridEntry After(long milliseconds) =>
         Remaining == Expiration.Never ? this : this with { Remaining = Remaining - milliseconds };

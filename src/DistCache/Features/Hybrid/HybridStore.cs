@@ -78,6 +78,8 @@ internal sealed class HybridStore(
 
     public LogThrottle LargeLocalObjects { get; } = new(ReportInterval, time);
 
+    public LogThrottle FailedRemovals { get; } = new(ReportInterval, time);
+
     public LogThrottle UnusedWindows { get; } = new(ReportInterval, time);
 
     /// <summary>The number that identifies this node in its claims.</summary>
@@ -351,6 +353,11 @@ internal sealed class HybridStore(
             Ticket = read.Ticket,
             Window = read.Remaining.Window,
         };
-        return entry.LimitStaleness(entry.IsRetired ? 0 : (long)Options.StaleIfError.TotalMilliseconds);
+
+        // A longer time is that of the writer, whose StaleIfError may differ from this node's.
+        var mayBeProlonged = entry.Remaining <= Claim.ShortestEntryOf(Options).TotalMilliseconds;
+        return entry.IsRetired ? entry.LimitStaleness(0)
+            : mayBeProlonged ? entry.LimitStaleness((long)Options.StaleIfError.TotalMilliseconds)
+            : entry;
     }
 }

@@ -277,6 +277,7 @@ internal sealed class Lookup<T>(
     {
         Made<T>? made;
         factory.Batch?.EndLookup();
+        var suspended = BatchTurns.Current is { } turn && turn.TrySuspend() ? turn : null;
         try
         {
             // A wait inside a factory is limited, because two factories may wait for each other.
@@ -298,6 +299,10 @@ internal sealed class Lookup<T>(
         {
             // Another ID may have failed the batch. One retry is the limit, or callers would take turns during an outage.
             (made, _hasRetried) = (null, true);
+        }
+        finally
+        {
+            await (suspended?.ResumeAsync() ?? default).ConfigureAwait(false);
         }
 
         if (made is { HasRemovedTag: true } && !_hasRejectedResult)

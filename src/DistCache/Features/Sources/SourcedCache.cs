@@ -413,8 +413,23 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     // first removal. Otherwise the value was cached before the first removal ended, and the second removal covers it.
     private async ValueTask ForgetAllCachedAsync(CancellationToken cancellationToken)
     {
-        await _cache.RemoveByTagAsync("*", cancellationToken).ConfigureAwait(false);
-        await _cache.RemoveByTagAsync("*", cancellationToken).ConfigureAwait(false);
+        var removals = RemoveTwiceAsync();
+        try
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            await removals.WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            removals.Forget();
+            throw new OperationCanceledException(cancellationToken);
+        }
+
+        async Task RemoveTwiceAsync()
+        {
+            await _cache.RemoveByTagAsync("*", CancellationToken.None).ConfigureAwait(false);
+            await _cache.RemoveByTagAsync("*", CancellationToken.None).ConfigureAwait(false);
+        }
     }
 
     private TransactionWrites WritesOf(Transaction transaction)

@@ -113,9 +113,11 @@ internal sealed class CallRules(Setup setup, Call call, int key, Build build, in
 
     private IEnumerable<KeyState> Refresh(KeyState state) =>
         Fails ? AfterFailure(state)
-        : IsEmpty || IsWithheld || IsSkipped || _load == Load.Unserializable ? [Retire(state)]
+        : (IsEmpty && !IsUnchanged(state.Entry!.Objects!)) || IsWithheld || IsSkipped || _load == Load.Unserializable ? [Retire(state)]
         : _load == Load.LocalOnly ? [KeepLocalOnly(Retire(state))]
         : [KeepCopy(Replace(state, new(_id, build)))];
+
+    private bool IsUnchanged(Objects old) => old.Next is null && old.For(build) is { } own && own.Id == _id;
 
     private IEnumerable<Step> Fail(KeyState state)
     {
@@ -127,7 +129,7 @@ internal sealed class CallRules(Setup setup, Call call, int key, Build build, in
     /// <summary>After an ordinary failure, a fallback may count as fresh for half of <c>MaximumWait</c>.</summary>
     private IEnumerable<KeyState> AfterFailure(KeyState state)
     {
-        if (!MayStore || state.Entry is not { } entry)
+        if (!Allows(DisableDistributedCacheWrite) || state.Entry is not { } entry)
         {
             return [state];
         }
@@ -135,6 +137,7 @@ internal sealed class CallRules(Setup setup, Call call, int key, Build build, in
         var end = Math.Min(Math.Max(entry.Lifetime.ExpiresAt, now + (Setup.MaximumWait / 2)), entry.FallbackEndsAt);
         var extended = entry with { Lifetime = entry.Lifetime with { ExpiresAt = end } };
         return _load == Load.FinalFailure ? [Retire(state)]
+            : !MayStore ? [state]
             : entry.Objects is null || !IsValid(entry.Lifetime) ? [state, state with { Entry = null }]
             : [state, state with { Entry = extended with { RefreshAt = entry.RefreshAt is Never ? Never : null } }];
     }

@@ -146,6 +146,14 @@ internal static partial class Log
     public static partial void SlidingExpirationUnused(ILogger logger, TimeSpan sliding, Type type, TimeSpan expiration);
 
     [LoggerMessage(
+        636,
+        LogLevel.Warning,
+        "A HybridCache removal failed after its caller was cancelled, so stale objects may remain until they expire. To retry failed "
+            + "removals, pass CancellationToken.None and handle the exception. Logged at most once a minute."
+    )]
+    public static partial void CancelledRemovalFailed(ILogger logger, Exception exception);
+
+    [LoggerMessage(
         640,
         LogLevel.Warning,
         "OutputCacheOptions.SizeLimit is {Bytes} bytes, but has no effect: "

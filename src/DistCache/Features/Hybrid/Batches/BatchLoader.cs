@@ -17,6 +17,8 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
     private bool _isRunning;
     private volatile bool _isStopped;
 
+    public BatchTurns Turns { get; } = new();
+
     /// <summary>Starts no further run. The call has failed, so its caller may be using the services of the factory again.</summary>
     public void Stop() => _isStopped = true;
 
@@ -30,10 +32,7 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
             FactoryRun.Current is { IsRefresh: true } ? null : key.Gathered,
             FactoryRun.Current,
             cancellationToken
-        )
-        {
-            Serialization = FactoryRun.Current?.SerializationOf(key),
-        };
+        );
         bool wasRunning;
         lock (_lock)
         {
@@ -95,11 +94,7 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
         {
             if (objects is not null && objects.TryGetValue(request.Id, out var value))
             {
-                // Getters may load lazily from the factory's DbContext, so they run beside neither each other nor the next chunk.
-                if (request.Result.TrySetResult(value) && request.Serialization is { } serialization)
-                {
-                    await serialization.ConfigureAwait(false);
-                }
+                request.Result.TrySetResult(value);
             }
             else
             {
@@ -117,6 +112,8 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
         }
 
         BatchKey.Current = null;
+        using var turn = await Turns.TakeAsync().ConfigureAwait(false);
+        turn.Enter();
         var (abandoned, waiting) = (new CancellationTokenSource(), chunk.Length);
         var registrations = Array.ConvertAll(chunk, request => request.Token.OnCancel(Leave));
         var runs = Array.ConvertAll(chunk, static request => request.Flight is null ? null : FactoryRun.Begin(request.Flight));
@@ -165,8 +162,5 @@ internal sealed class BatchLoader<TId, T>(Func<IReadOnlyList<TId>, CancellationT
     private sealed record Request(TId Id, BatchWindow Window, Task? Gathered, Flight? Flight, CancellationToken Token)
     {
         public TaskCompletionSource<T> Result { get; } = new();
-
-        /// <summary>Null for another implementation of the cache.</summary>
-        public Task? Serialization { get; init; }
     }
 }

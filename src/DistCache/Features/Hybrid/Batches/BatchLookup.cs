@@ -71,7 +71,7 @@ internal sealed class BatchLookup<TId, T>(HybridCache cache, TId[] ids, BatchLoa
 
     private async Task RunWindowAsync(Call[] calls, CancellationToken cancellationToken)
     {
-        var window = new BatchWindow(calls.Length);
+        var window = new BatchWindow(calls.Length, loader.Turns);
         using var registration = cancellationToken.OnCancel(() => Stop(calls, isCancelled: true));
         await Task.WhenAll(calls.Select(call => RunOneAsync(call, new BatchKey(window), calls))).ConfigureAwait(false);
         cancellationToken.ThrowIfCancellationRequested();

@@ -4,7 +4,7 @@ using DistCache.Protocol;
 namespace DistCache.Hybrid;
 
 /// <summary>The keys that a <see cref="BatchLookup{TId, T}"/> looks up concurrently.</summary>
-internal sealed class BatchWindow(int keys)
+internal sealed class BatchWindow(int keys, BatchTurns turns)
 {
     /// <summary>Bounds the memory and the claims of a call, and the IDs of one factory run.</summary>
     public const int MaximumKeys = 128;
@@ -20,6 +20,8 @@ internal sealed class BatchWindow(int keys)
 
     /// <summary>The node that runs the calls; null for another implementation, which does not report its waiting calls.</summary>
     public HybridStore? Store { get; set; }
+
+    public BatchTurns Turns => turns;
 
     /// <inheritdoc cref="BatchKey.EndLookup"/>
     public Countdown Lookups { get; } = new(keys);

@@ -51,8 +51,6 @@ internal sealed class Claim
     /// </summary>
     private bool _wasTaken;
 
-    /// <summary>The claim was taken, and a later read has not found it.</summary>
-    private bool _isLost;
     private OldObject _fate;
 
     private Claim(HybridStore store, byte[] key, HybridEntry? held, bool keepsObject)
@@ -72,6 +70,9 @@ internal sealed class Claim
     /// <summary>See <see cref="Borrow"/>. Its holder may only call <see cref="StoreAsync"/>.</summary>
     public bool IsBorrowed { get; private init; }
 
+    /// <summary>The claim was taken, and a later read has not found it.</summary>
+    public bool IsLost { get; private set; }
+
     /// <summary>The version of the entry as this claim has last written or found it.</summary>
     public EntryVersion Version { get; private set; }
 
@@ -80,6 +81,9 @@ internal sealed class Claim
 
     /// <summary>How long a claim counts without a renewal.</summary>
     public static TimeSpan LeaseOf(HybridOptions options) => options.MaximumWait / 2;
+
+    /// <summary>How long a claimed entry lives at least.</summary>
+    public static TimeSpan ShortestEntryOf(HybridOptions options) => 2 * LeaseOf(options);
 
     /// <summary>
     /// Borrows a claim without writing anything, so no other caller waits for its holder. The holder may replace the entry as long as the
@@ -148,7 +152,7 @@ internal sealed class Claim
                 return;
             }
 
-            if (!await TryReplaceAsync(Present()).ConfigureAwait(false) && !await TryFindAsync().ConfigureAwait(false) && _isLost)
+            if (!await TryReplaceAsync(Present()).ConfigureAwait(false) && !await TryFindAsync().ConfigureAwait(false) && IsLost)
             {
                 return;
             }
@@ -190,7 +194,7 @@ internal sealed class Claim
     public async Task ReleaseAsync(OldObject fate = OldObject.Stays)
     {
         _fate = fate;
-        if (!await TryReleaseAsync().ConfigureAwait(false) && !_isLost)
+        if (!await TryReleaseAsync().ConfigureAwait(false) && !IsLost)
         {
             ReleaseInBackground();
         }
@@ -201,7 +205,7 @@ internal sealed class Claim
     /// </summary>
     private void ReleaseInBackground() =>
         _store.Retry(_lease, async () =>
-            (await TryFindAsync().ConfigureAwait(false) && await TryReleaseAsync().ConfigureAwait(false)) || _isLost
+            (await TryFindAsync().ConfigureAwait(false) && await TryReleaseAsync().ConfigureAwait(false)) || IsLost
         );
 
     private ValueTask<bool> TryReleaseAsync() => TryReplaceAsync(Released() is { Remaining: > 0 } kept ? kept : null);
@@ -228,7 +232,7 @@ internal sealed class Claim
     private HybridEntry Present(bool isClaimed = true)
     {
         var (number, claimant) = isClaimed ? (Number, _store.Self) : default;
-        var shortest = 2 * (long)_lease.TotalMilliseconds;
+        var shortest = (long)ShortestEntryOf(_store.Options).TotalMilliseconds;
         if (_old?.After(Passed) is not { } old)
         {
             return new HybridEntry
@@ -282,7 +286,7 @@ internal sealed class Claim
         var held = await CertainRead.RunAsync(() => _store.TryReadAsync(_key, CancellationToken.None)).ConfigureAwait(false);
         if (held.Entry is not { } entry || !(IsBorrowed ? entry.Continues(Number) && entry.StartedAt < StartedAt : entry.Claim == Number))
         {
-            _isLost = held.IsKnown && _wasTaken;
+            IsLost = held.IsKnown && _wasTaken;
             return false;
         }
 

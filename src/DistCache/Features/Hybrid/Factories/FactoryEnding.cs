@@ -31,7 +31,7 @@ internal sealed class FactoryEnding<T>(Flight flight, FactoryRequest<T> request,
 
     /// <summary>
     /// The old object may be the only copy of what the application has set, and its readers' factories may be unable to load it. So a
-    /// refresh replaces it only with an object that has data.
+    /// refresh replaces it only with an object that has data, or with the same object.
     /// </summary>
     private bool GuardsOldObject => flight.IsRefresh && !_scope.IsOfSource;
 
@@ -46,21 +46,27 @@ internal sealed class FactoryEnding<T>(Flight flight, FactoryRequest<T> request,
     public Result Serialize(T value)
     {
         var final = factory.Revise?.Invoke(request) ?? request;
-        if (HasOtherShape(flight, request, held) && TryUseOtherShape(request with { Tags = final.Tags }, value, held.Value, out var stored))
-        {
-            return new Result(final, stored, Packed: null, IsOfOtherShape: true);
-        }
-
-        if (GuardsOldObject && DefaultValues.IsEmpty(value, request.Serializer))
-        {
-            final = final.AsUncached();
-        }
-
         var needsBytes = final.Settings.WritesCluster || final.Settings.WritesLocally || !FactoryRequest<T>.IsShared;
         var packed = needsBytes
             ? final.TryPack(value, StartedAt, origin: flight.IsRefresh ? held!.Value.Origin : claim?.Number ?? 0)
             : null;
-        return new Result(GuardsOldObject && packed is { Serialized: null } ? final.AsUncached() : final, value, packed);
+        if (
+            HasOtherShape(flight, request, held) && TryUseOtherShape(request with { Tags = final.Tags }, Copy(), held.Value, out var stored)
+        )
+        {
+            return new Result(final, stored, Packed: null, IsOfOtherShape: true);
+        }
+
+        var wouldErase =
+            GuardsOldObject
+            && (
+                packed?.Serialized is not { } made
+                || (!made.HasSameObjects(held!.Value) && DefaultValues.IsEmpty(Copy(), request.Serializer))
+            );
+        return new Result(wouldErase ? final.AsUncached() : final, value, packed);
+
+        // The original may be a query, or a sequence that can be read only once.
+        T Copy() => packed?.Serialized is { } entry && request.TryRead(entry, out var copy) ? copy : value;
     }
 
     public async Task<Made<T>> StoreAsync(Result result)
@@ -123,13 +129,13 @@ internal sealed class FactoryEnding<T>(Flight flight, FactoryRequest<T> request,
             _ => OldObject.StandsIn,
         };
         await ReleaseAsync(fate).ConfigureAwait(false);
-        if (factory.Link?.Context is { IsFailureFinal: true } && request.Settings.StoresResult && claim is not { IsBorrowed: false })
+        if (factory.Link?.Context is { IsFailureFinal: true } && request.Settings.WritesCluster && claim is not { IsBorrowed: false })
         {
             await RetireWithoutOwnClaimAsync().ConfigureAwait(false);
         }
 
         var mayFallBack = fate == OldObject.StandsIn && hasCallers && request.Settings.ReadsCluster && _scope.HasFallback(held);
-        if (mayFallBack && request.Select(held!.Value) is { } stale && request.TryRead(stale, out var old))
+        if (mayFallBack && await FindFallbackAsync().ConfigureAwait(false) is { } stale && request.TryRead(stale, out var old))
         {
             if (_store.FactoryFailures.TryPass())
             {
@@ -137,7 +143,7 @@ internal sealed class FactoryEnding<T>(Flight flight, FactoryRequest<T> request,
             }
 
             // The callers of a refresh have joined it only after the object had expired.
-            if (!flight.IsRefresh || stale.Remaining > claim!.Passed)
+            if (!flight.IsRefresh || claim!.IsLost || stale.Remaining > claim.Passed)
             {
                 return new Made<T>(old, stale);
             }
@@ -145,6 +151,16 @@ internal sealed class FactoryEnding<T>(Flight flight, FactoryRequest<T> request,
 
         ExceptionDispatchInfo.Throw(failure);
         return null!;
+    }
+
+    /// <summary>Only a claim that has lasted proves that the key was not removed or revoked while the factory ran.</summary>
+    private async ValueTask<HybridEntry?> FindFallbackAsync()
+    {
+        var (isKnown, current) = claim is { IsBorrowed: false, IsLost: false }
+            ? default
+            : await _store.TryReadAsync(request.EntryKey, CancellationToken.None).ConfigureAwait(false);
+        var entry = isKnown ? current : held;
+        return _scope.HasFallback(entry) ? request.Select(entry.Value) : null;
     }
 
     /// <summary>

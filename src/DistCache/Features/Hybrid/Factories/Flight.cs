@@ -13,11 +13,9 @@ namespace DistCache.Hybrid;
 /// <param name="key">The key as the caller gave it.</param>
 /// <param name="flags">The flags of its callers.</param>
 /// <param name="tags">The hashes of the object's tags.</param>
-/// <param name="batch">Null unless the first caller is a <c>GetOrCreateManyAsync</c>.</param>
-internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFlags flags, ReadOnlyMemory<byte> tags, BatchKey? batch)
+internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFlags flags, ReadOnlyMemory<byte> tags)
 {
     private readonly Lock _lock = new();
-    private readonly TaskCompletionSource? _serialized = batch is null ? null : new();
     private ulong _claim;
     private ulong _startedAt;
     private int _reads;
@@ -34,9 +32,6 @@ internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFla
     /// The flight refreshes the object while callers still get the old one. It does nothing if another node is already refreshing.
     /// </summary>
     public bool IsRefresh { get; init; }
-
-    /// <summary>The factory loads other keys too, so its failure may have nothing to do with this key.</summary>
-    public bool IsOfBatch => batch is not null;
 
     /// <summary>Further callers may join.</summary>
     public bool IsOpen => !_isClosed;
@@ -81,12 +76,6 @@ internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFla
         return startedAt;
     }
 
-    /// <summary>Completes when the flight runs no more getters of its result. Null unless it is the flight of this call.</summary>
-    public Task? SerializationOf(BatchKey call) => call == batch ? _serialized!.Task : null;
-
-    /// <inheritdoc cref="SerializationOf"/>
-    public void EndSerialization() => _serialized?.TrySetResult();
-
     /// <summary>Puts the new object into the local cache, unless the key has been set or removed.</summary>
     public void Keep<T>(FactoryRequest<T> request, T value, PackedObject packed)
     {
@@ -105,7 +94,7 @@ internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFla
 /// <param name="factory">The first caller's factory.</param>
 /// <param name="firstCaller">The first caller's token.</param>
 internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, CancellationToken firstCaller)
-    : Flight(request.Scope, request.Key, request.Settings.Flags, request.Tags, factory.Batch)
+    : Flight(request.Scope, request.Key, request.Settings.Flags, request.Tags)
 {
     /// <summary>The runtime searches all waiters of a task for one that gives up, so only this many callers share a task.</summary>
     private const int WaitersPerTask = 256;
@@ -120,6 +109,9 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
     private OutOfMemoryException? _shortage;
 
     public override bool HasCallers => Volatile.Read(ref _callers) > 0;
+
+    /// <summary>The factory loads other keys too, so its failure may have nothing to do with this key.</summary>
+    public bool IsOfBatch => factory.Batch is not null;
 
     /// <summary>
     /// The flight's failure does not apply to the callers that joined, so they try again. Either the flight was withdrawn, or the factory

@@ -180,6 +180,14 @@ internal sealed class ObjectMaker<T>(
                 value = await factory.RunAsync(_store, abandoned).ConfigureAwait(false);
             }
 
+            using var turn = factory.Batch is { } batch ? await batch.Window.Turns.TakeAsync().ConfigureAwait(false) : null;
+            if (turn is not null)
+            {
+                // A getter may block, so it must not run on the thread that hands out the batch's results.
+                await _store.Time.Yield();
+                turn.Enter();
+            }
+
             result = ending.Serialize(value);
         }
         catch (Exception exception)
@@ -187,7 +195,6 @@ internal sealed class ObjectMaker<T>(
             failure = exception;
         }
 
-        flight.EndSerialization();
         await _store.Time.CancelAsync(stop).ConfigureAwait(false);
         await renewal.ConfigureAwait(false);
         return await (

@@ -49,14 +49,14 @@ internal sealed class DefaultValues(JsonSerializerOptions writing, JsonSerialize
     {
         return TypeShape.Of(serializer)?.Defaults.IsEmpty(value)
             ?? Holds(() =>
-                IsZero(value)
-                || (
-                    value is IEnumerable collection
-                        ? !collection.Cast<object?>().Any()
-                        : JsonFormat.StandardDefaults?.TryCreateEmpty(value.GetType()) is T empty
-                            && Write(empty).SequenceEqual(Write(value))
-                )
+                IsZero(value) || (value is IEnumerable collection ? !collection.Cast<object?>().Any() : IsLikeNew(value.GetType()))
             );
+
+        // If new objects differ, for example by a generated ID, only their members can be compared.
+        bool IsLikeNew(Type type) =>
+            JsonFormat.StandardDefaults is { } defaults
+            && (defaults.TryCreateEmpty(type), defaults.TryCreateEmpty(type)) is (T first, T second)
+            && (Write(first).SequenceEqual(Write(second)) ? Write(first).SequenceEqual(Write(value)) : defaults.IsEmpty(value));
 
         ReadOnlySpan<byte> Write(T one)
         {

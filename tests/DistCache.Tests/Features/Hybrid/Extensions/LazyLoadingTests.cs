@@ -29,6 +29,25 @@ internal sealed class LazyLoadingTests(CacheKind kind) : ExtensionTest(kind)
         Assert.That((await Cache.TryGetAsync<Article>("k139")).Value?.Author, Is.EqualTo("author"));
     }
 
+    [Test]
+    public async Task Getter_ThatWaitsForAnotherKeyOfItsBatch_GetsIt()
+    {
+        var articles = await Cache.GetOrCreateManyAsync(
+            [1, 2],
+            static id => $"k{id}",
+            (ids, _) =>
+                Task.FromResult(
+                    ids.ToDictionary(static id => id, id => new Article { Load = () => id == 1 ? AuthorOfSecond() : "second" })
+                ),
+            cancellationToken: Token
+        );
+
+        Assert.That(articles[1].Author, Is.EqualTo("second"));
+
+        string AuthorOfSecond() =>
+            Cache.GetOrCreateAsync("k2", static _ => new ValueTask<Article>(new Article())).AsTask().GetAwaiter().GetResult().Author!;
+    }
+
     /// <summary>The batch must not wait for the serialization of the factory that it runs in.</summary>
     [Test]
     public async Task Batch_WithAnInvalidKeyInsideAnotherBatch_Ends()

@@ -1,5 +1,7 @@
 using System.Buffers;
 using System.Data;
+using System.Text.Json;
+using DistCache.HybridExtensions;
 using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Hybrid;
 using static System.TimeSpan;
@@ -60,6 +62,61 @@ internal sealed class OldObjectTests(CacheKind kind) : ExtensionTest(kind)
         Assert.That(DefaultValues.IsEmpty(tally, new TallySerializer()), Is.EqualTo(count == 0));
     }
 
+    [Test]
+    public void Result_OfAnotherSerializerWithAGeneratedId_IsJudgedByItsMembers([Values] bool isEmpty) =>
+        Assert.That(DefaultValues.IsEmpty(new Cart { Items = isEmpty ? [] : ["tea"] }, new CartSerializer()), Is.EqualTo(isEmpty));
+
+    [Test]
+    public async Task Refresh_WithASequenceThatCanBeReadOnce_StoresAllOfIt()
+    {
+        Configure = static options => options.RefreshAhead = true;
+        await GetAsync(first: 0);
+        Time.Advance(FromMinutes(4.5));
+
+        await GetAsync(first: 1);
+
+        await Wait.UntilAsync(async () => (await Cache.TryGetAsync<IEnumerable<int>>("k")).Value!.First() > 0);
+        Assert.That(await GetAsync(first: 7), Is.EqualTo([1, 2, 3]));
+
+        ValueTask<IEnumerable<int>> GetAsync(int first) =>
+            Cache.GetOrCreateAsync("k", _ => new ValueTask<IEnumerable<int>>(Drain(new([first, 2, 3]))));
+
+        static IEnumerable<int> Drain(Queue<int> rows)
+        {
+            while (rows.TryDequeue(out var row))
+            {
+                yield return row;
+            }
+        }
+    }
+
+    [Test]
+    public async Task Fallback_ThatEndsWhileTheFactoryRuns_IsNotServed([Values] bool isRemoved)
+    {
+        Configure = static options => options.StaleIfError = FromHours(1);
+        await GetAsync("k1", "old");
+        Time.Advance(FromMinutes(6));
+        var gate = new Gate();
+        var running = DecideAsync("new", static _ => throw new DataException(), gate);
+        await gate.ReachedAsync();
+
+        await (isRemoved ? Cache.RemoveAsync("k1").AsTask() : RevokeAsync()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        gate.Open();
+
+        await Assert.ThatAsync(() => running, Throws.TypeOf<DataException>());
+
+        async Task RevokeAsync() =>
+            await Cache.GetOrCreateAsync<string>(
+                "k1",
+                static (context, _) =>
+                {
+                    context.DoNotServeStale();
+                    throw new DataException();
+                },
+                new() { Flags = HybridCacheEntryFlags.DisableDistributedCacheRead }
+            );
+    }
+
     private async Task<string> FailAsync(bool isFinal)
     {
         try
@@ -85,6 +142,13 @@ internal sealed class OldObjectTests(CacheKind kind) : ExtensionTest(kind)
         public Guid Id { get; set; } = Guid.NewGuid();
 
         public List<string> Items { get; set; } = [];
+    }
+
+    private sealed class CartSerializer : IHybridCacheSerializer<Cart>
+    {
+        public Cart Deserialize(ReadOnlySequence<byte> source) => throw new NotSupportedException();
+
+        public void Serialize(Cart value, IBufferWriter<byte> target) => target.Write(JsonSerializer.SerializeToUtf8Bytes(value));
     }
 
     /// <summary>JSON sees none of its data.</summary>
