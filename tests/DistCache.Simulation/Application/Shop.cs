@@ -1,6 +1,8 @@
 using System.Data;
 using DistCache.Hybrid;
 using DistCache.HybridExtensions;
+using DistCache.Protocol;
+using DistCache.Replication;
 using DistCache.Serialization;
 using DistCache.Simulation.Replication;
 using Microsoft.Extensions.Caching.Hybrid;
@@ -27,16 +29,23 @@ internal sealed class Shop : IDisposable
     private readonly CacheCluster _cluster;
     private readonly HybridCache[] _caches = new HybridCache[Client + 1];
 
-    public Shop(Action<HybridOptions>? configure = null)
+    /// <param name="configure">Sets the options of each node.</param>
+    /// <param name="replication">Null for the defaults.</param>
+    /// <param name="seed">The seed of the simulation.</param>
+    /// <param name="oldNode">A node that does not announce grants.</param>
+    public Shop(Action<HybridOptions>? configure = null, ReplicationOptions? replication = null, int seed = 1, int? oldNode = null)
     {
         _cluster = new CacheCluster(
             Servers.Length,
+            seed,
+            options: replication,
             sizeLimit: 64 << 20,
             hasNearCopies: true,
             hasObjects: true,
             clients: 1,
             composed: (node, process) =>
             {
+                node.MissingFeatures = node.Number == oldNode ? PeerFeatures.Grants : PeerFeatures.None;
                 configure?.Invoke(process.Caches.Hybrid.Options);
                 _caches[node.Number] = new ClusterHybridCache(
                     process.Caches.Hybrid,
@@ -48,6 +57,8 @@ internal sealed class Shop : IDisposable
         ).Form();
         Network.Default = new Link(OneWay, OneWay);
     }
+
+    public CacheCluster Cluster => _cluster;
 
     public Simulation Simulation => _cluster.Simulation;
 
@@ -73,7 +84,11 @@ internal sealed class Shop : IDisposable
 
     public HybridCache CacheOf(int node) => _caches[node];
 
-    public HybridOptions OptionsOf(int node) => CacheCluster.CacheOf(Simulation.Nodes[node]).Caches.Hybrid.Options;
+    public CacheProcess ProcessOf(int node) => CacheCluster.CacheOf(Simulation.Nodes[node]);
+
+    public HybridOptions OptionsOf(int node) => ProcessOf(node).Caches.Hybrid.Options;
+
+    public GrantTable TableOf(int node) => ProcessOf(node).Engine.Data.Grants.Table;
 
     public string[] Current(IEnumerable<int> ids) => [.. ids.Select(id => $"{id} {Row}")];
 

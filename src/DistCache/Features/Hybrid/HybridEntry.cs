@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using DistCache.Entries;
+using DistCache.Protocol;
 using DistCache.Serialization;
 
 namespace DistCache.Hybrid;
@@ -90,6 +91,9 @@ internal readonly record struct HybridEntry
 
     public uint Claimant { get; init; }
 
+    /// <summary>The key is absent, and the read has got this grant. Its reader must use it or release it.</summary>
+    public Grant? OwnGrant { get; init; }
+
     /// <summary>The hashes of the tags, 8 bytes each.</summary>
     public ReadOnlyMemory<byte> Tags { get; init; }
 
@@ -128,6 +132,16 @@ internal readonly record struct HybridEntry
                 Remaining = FreshFor + milliseconds,
                 Staleness = milliseconds,
             };
+
+    /// <summary>A grant is the first step of a claim, and looks like one. A compare-and-set can expect its version.</summary>
+    public static HybridEntry Of(Grant grant, bool isOwn) =>
+        new()
+        {
+            Version = grant.Version,
+            Claim = grant.Version.Clock,
+            Claimant = grant.Ask.Claimant,
+            OwnGrant = isOwn ? grant : null,
+        };
 
     /// <summary>Reads the value of an entry. One of another format has no object: it is replaced.</summary>
     public static HybridEntry Read(ReadOnlyMemory<byte> value, EntryVersion version, long remaining)

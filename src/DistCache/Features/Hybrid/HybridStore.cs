@@ -137,13 +137,21 @@ internal sealed class HybridStore(
     /// cluster. The read is counted as internal: one call of the application may need many.
     /// </summary>
     public ValueTask<(bool IsKnown, HybridEntry? Entry)> TryReadAsync(byte[] key, CancellationToken cancellationToken) =>
-        TryReadAsync(key, isRecorded: true, batch: null, cancellationToken);
+        TryReadAsync(key, isRecorded: true, batch: null, asksForGrant: false, waitsWhile: default, cancellationToken);
 
-    /// <summary>The same read, for a caller that may record the operation itself, or that belongs to a batch.</summary>
+    /// <summary>The same read, for a caller that may record the operation itself, that belongs to a batch, or that would claim the key.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="isRecorded">The read counts as an internal operation.</param>
+    /// <param name="batch">Paces a long value.</param>
+    /// <param name="asksForGrant">An absent key may be reported as claimed, or with an <see cref="HybridEntry.OwnGrant"/>.</param>
+    /// <param name="waitsWhile">See <see cref="ReadMode.WaitsWhile"/>.</param>
+    /// <param name="cancellationToken">Cancels the read.</param>
     public async ValueTask<(bool IsKnown, HybridEntry? Entry)> TryReadAsync(
         byte[] key,
         bool isRecorded,
         BatchWindow? batch,
+        bool asksForGrant,
+        EntryVersion waitsWhile,
         CancellationToken cancellationToken
     )
     {
@@ -151,7 +159,12 @@ internal sealed class HybridStore(
         try
         {
             await Tags.CatchUpAfterPauseAsync(cancellationToken).ConfigureAwait(false);
-            var mode = ReadMode.Get with { MaximumLength = batch?.UnpacedBytes ?? 0 };
+            var mode = ReadMode.Get with
+            {
+                MaximumLength = batch?.UnpacedBytes ?? 0,
+                GrantMilliseconds = asksForGrant ? (int)Claim.LeaseOf(Options).TotalMilliseconds : 0,
+                WaitsWhile = waitsWhile,
+            };
             var read = await entries.ReadAsync(key, mode, cancellationToken).ConfigureAwait(false);
             if (read.WithheldLength > 0)
             {
@@ -178,7 +191,10 @@ internal sealed class HybridStore(
                 return (false, null);
             }
 
-            HybridEntry? entry = read.IsHit ? EntryOf(read) : null;
+            HybridEntry? entry =
+                read.IsHit ? EntryOf(read)
+                : read.Grant is { } grant ? HybridEntry.Of(grant, read.IsGranted)
+                : null;
             operation?.Found(entry is { HasObject: true });
             return (true, entry);
         }
@@ -270,6 +286,15 @@ internal sealed class HybridStore(
             HasFallback = true,
         };
         return await entries.RunAtomicAsync(request, AtomicMode.Passive, CancellationToken.None).ConfigureAwait(false);
+    }
+
+    /// <summary>Ends a grant. If the primary does not confirm that, other nodes would wait for it, so the release is retried.</summary>
+    public async Task ReleaseAsync(byte[] key, Grant grant)
+    {
+        if (!await entries.TryReleaseAsync(key, grant).ConfigureAwait(false))
+        {
+            Retry(Claim.LeaseOf(Options), () => entries.TryReleaseAsync(key, grant));
+        }
     }
 
     /// <summary>Retries in the background until an attempt returns true or the time runs out.</summary>

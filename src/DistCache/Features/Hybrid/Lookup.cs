@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
 using DistCache.Guarding;
+using DistCache.Protocol;
 using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
@@ -40,6 +41,9 @@ internal sealed class Lookup<T>(
     /// <summary>This call has waited for another call's batch that has failed.</summary>
     private bool _hasRetried;
 
+    /// <summary>The grant that this call has got, until a flight takes it.</summary>
+    private Grant? _grant;
+
     private FactoryRequest<T> Request => field ??= new FactoryRequest<T>(scope, key, entryKey, serializer, scope.Encode(tags), settings);
 
     public async ValueTask<T> RunAsync(CancellationToken cancellationToken)
@@ -53,6 +57,10 @@ internal sealed class Lookup<T>(
             // Microsoft's cache throws the base type, and the tests of applications compare the exact type.
             throw new OperationCanceledException(cancellationToken);
         }
+        finally
+        {
+            ReleaseGrant();
+        }
     }
 
     private async ValueTask<T> FindOrCreateAsync(CancellationToken cancellationToken)
@@ -60,6 +68,7 @@ internal sealed class Lookup<T>(
         // Each further round follows a flight that another caller has started, closed or left.
         for (var isFirst = true; ; isFirst = false)
         {
+            ReleaseGrant();
             cancellationToken.ThrowIfCancellationRequested();
             var running = scope.Flights.FindOpen(key, settings.Flags);
             var claim = running?.ClaimNumber ?? 0;
@@ -67,6 +76,9 @@ internal sealed class Lookup<T>(
             var before = scope.Objects.Peek(key);
             var kept = settings.ReadsLocally ? before as KeptObject<T> : null;
             var reads = settings.ReadsCluster || settings.StoresResult || kept is { IsLocalOnly: false };
+
+            // A local-only object usually answers the call.
+            var asks = settings.StoresResult && kept is not { IsLocalOnly: true };
             bool isKnown;
             HybridEntry? held;
 
@@ -77,9 +89,17 @@ internal sealed class Lookup<T>(
                 {
                     (isKnown, held) = reads
                         ? await _store
-                            .TryReadAsync(entryKey, isRecorded: !isFirst, factory.Batch?.Window, cancellationToken)
+                            .TryReadAsync(
+                                entryKey,
+                                isRecorded: !isFirst,
+                                factory.Batch?.Window,
+                                asks,
+                                waitsWhile: default,
+                                cancellationToken
+                            )
                             .ConfigureAwait(false)
                         : default;
+                    _grant = held?.OwnGrant;
                     if (
                         kept is { IsLocalOnly: true }
                         && settings.ReadsCluster
@@ -235,6 +255,8 @@ internal sealed class Lookup<T>(
                 // A refresh without a claim makes no object.
                 if (running is Flight<T> { IsOutdated: false } same && same is not { IsRefresh: true, ClaimNumber: 0 } && same.TryJoin())
                 {
+                    // That flight may be waiting for this call's grant.
+                    ReleaseGrant();
                     return await JoinAsync(same, held, cancellationToken).ConfigureAwait(false);
                 }
 
@@ -261,6 +283,7 @@ internal sealed class Lookup<T>(
                 return default;
             }
 
+            _grant = null;
             first.RunAsync(held, isKnown).Forget();
             try
             {
@@ -270,6 +293,15 @@ internal sealed class Lookup<T>(
             {
                 throw new OperationCanceledException(cancellationToken);
             }
+        }
+    }
+
+    private void ReleaseGrant()
+    {
+        if (_grant is { } unused)
+        {
+            _grant = null;
+            _store.ReleaseAsync(entryKey, unused).Forget();
         }
     }
 

@@ -97,6 +97,7 @@ internal static class NodeMembership
         | PeerFeatures.LossNotices
         | PeerFeatures.RemovalConditions
         | PeerFeatures.CoveringClears
+        | PeerFeatures.Grants
         | (options.Replication.Timeouts.AllowsRegistrations ? PeerFeatures.Registrations : PeerFeatures.None)
         | (options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
         | (options.Cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)

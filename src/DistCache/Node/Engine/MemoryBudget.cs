@@ -23,14 +23,27 @@ internal readonly record struct MemoryBudget(long ForEntries, long ForNearCache,
 
     private const int MostNearTables = 8;
 
+    /// <summary>Grants get this part of the whole, up to a size that holds some thousands.</summary>
+    private const int GrantsPart = 256;
+
+    private const long MostGrantBytes = 1 << 20;
+
+    private static readonly long NearOverhead = EntryStore.MinimumSizeLimit + DirectoryBytes + NearBuckets.BytesPerTable;
+
     /// <summary>A node whose near cache budget is smaller than this has no near cache.</summary>
-    public static readonly long SmallestNear = Math.Max(2 << 20, EntryStore.MinimumSizeLimit + DirectoryBytes + NearBuckets.BytesPerTable);
+    public static readonly long SmallestNear = Math.Max(2 << 20, NearOverhead);
+
+    /// <summary>
+    /// The grants and the reads that wait for them. They are part of <see cref="ForNearCache"/>, unless this node has no near cache.
+    /// </summary>
+    public long ForGrants { get; init; }
 
     /// <summary>The number of tables of <see cref="NearBuckets"/>.</summary>
     public int NearTables => (int)Math.Clamp(ForNearCache / BytesPerNearTable, 1, MostNearTables);
 
     /// <summary>The near copies alone.</summary>
-    public long ForNearCopies => ForNearCache == 0 ? 0 : ForNearCache - DirectoryBytes - (NearTables * NearBuckets.BytesPerTable);
+    public long ForNearCopies =>
+        ForNearCache == 0 ? 0 : ForNearCache - DirectoryBytes - (NearTables * NearBuckets.BytesPerTable) - ForGrants;
 
     public static MemoryBudget Of(DistCacheOptions options, bool mayHavePeers)
     {
@@ -38,7 +51,9 @@ internal readonly record struct MemoryBudget(long ForEntries, long ForNearCache,
         var rest = options.Memory.SizeLimit - near;
         var wanted = options.HasHybridCache ? options.Memory.SizeLimit / Part : 0;
         var objects = rest - wanted >= EntryStore.MinimumSizeLimit ? wanted : 0;
-        return new MemoryBudget(rest - objects, near, objects);
+        var spare = near > 0 ? near - NearOverhead : rest - objects - EntryStore.MinimumSizeLimit;
+        var grants = mayHavePeers ? Math.Clamp(Math.Min(options.Memory.SizeLimit / GrantsPart, spare / 2), 0, MostGrantBytes) : 0;
+        return new MemoryBudget(rest - objects - (near > 0 ? 0 : grants), near, objects) { ForGrants = grants };
     }
 
     /// <summary>

@@ -100,6 +100,8 @@ internal sealed class EntryStore : IDisposable
     /// <summary>Is notified of each modification of the entries; null if nothing is recorded.</summary>
     public IEntryJournal? Journal { get; set; }
 
+    public IWriteWatcher? Watcher { get; set; }
+
     /// <summary>Other nodes may have older copies, so a removal must leave a tombstone.</summary>
     public bool KeepsTombstones => _tombstoneLifetime > 0;
 
@@ -234,6 +236,7 @@ internal sealed class EntryStore : IDisposable
             Journal?.Stored(key, info, value);
         }
 
+        Watcher?.Written(key);
         return outcome;
     }
 
@@ -483,6 +486,11 @@ internal sealed class EntryStore : IDisposable
         }
 
         Journal?.Cleared(clear);
+        if (!RemovedTags.IsRecord(clear.Prefix.Span))
+        {
+            Watcher?.Cleared(clear.Prefix.Span);
+        }
+
         if (Cleared.Count > ClearedPrefixes.Ceiling && Cleared.DropOldest(state.RemoveCleared()) is > 0 and var dropped)
         {
             Log.ClearsDropped(_logger, dropped, ClearedPrefixes.Ceiling);
@@ -505,6 +513,7 @@ internal sealed class EntryStore : IDisposable
         state.Forgotten?.Clear();
         Volatile.Write(ref _highestConfirmed, 0);
         Journal?.ClearedAll();
+        Watcher?.Cleared([]);
 
         // The first call only finds out which pages are idle.
         state.Pool.Trim();

@@ -36,6 +36,12 @@ internal sealed record ReadRequest(ReadOnlyMemory<byte> Key, ulong SlotMapHash, 
     /// </summary>
     public bool IsFromLeader { get; init; }
 
+    /// <summary>After a miss, the primary answers with a <see cref="ReadReply.Grant"/>. Older nodes ignore it.</summary>
+    public GrantAsk Ask { get; set; }
+
+    /// <summary>With an <see cref="Ask"/>, the primary first waits briefly while the key's grant or entry has this version.</summary>
+    public EntryVersion WaitsWhile { get; init; }
+
     /// <summary>
     /// Set by the receiver: a value above <see cref="PeerLimits.InlineBytes"/> is not copied, and the answer is
     /// <see cref="PeerFault.ForBulk"/>.
@@ -114,6 +120,9 @@ internal sealed record ReadReply(
 
     /// <summary>The length of a value above <see cref="ReadRequest.MaximumValueLength"/>, which this hit lacks; otherwise 0.</summary>
     public int WithheldLength { get; init; }
+
+    /// <summary>The grant of the absent key, for this read's <see cref="ReadRequest.Ask"/> or for an earlier one; null for none.</summary>
+    public Grant? Grant { get; init; }
 
     public override void Release()
     {
@@ -286,6 +295,9 @@ internal static class PeerLimits
 {
     /// <summary>Larger values are sent in chunks on the bulk connection.</summary>
     public const int InlineBytes = 64 << 10;
+
+    /// <summary>A read waits at the primary for at most this long. Its caller then checks whether the key's loader is still alive.</summary>
+    public static readonly TimeSpan ReadWait = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
     /// The largest supported value. <see cref="MemoryOptions.MaximumValueBytes"/> may set a lower limit, not a higher one.

@@ -22,6 +22,9 @@ internal enum OldObject
 /// The right of one node to run the factory of a key. A claim is stored in the object's entry and updated by compare-and-set. Setting or
 /// removing the key therefore ends the claim, and the factory's result is then not stored.
 /// <code>
+/// none → granted                          the first read that misses; only the primary knows the grant
+/// granted → claimed                       the factory still runs after 100 ms
+/// granted → object or none                as from claimed
 /// none, expired or old object → claimed   the first node that asks
 /// claimed → claimed                       renewed, while the factory runs
 /// claimed → object                        the factory has returned
@@ -38,6 +41,9 @@ internal sealed class Claim
     /// </summary>
     private const int Attempts = 2;
 
+    /// <summary>A grant ends with its primary, so a factory that takes longer gets a replicated claim.</summary>
+    private static readonly TimeSpan GrantTime = TimeSpan.FromMilliseconds(100);
+
     private readonly HybridStore _store;
     private readonly byte[] _key;
     private readonly TimeSpan _lease;
@@ -53,6 +59,12 @@ internal sealed class Claim
 
     private OldObject _fate;
 
+    /// <summary>Null once the claim is known to be in the entry.</summary>
+    private Grant? _grant;
+
+    /// <summary>A write under the grant may have taken effect.</summary>
+    private bool _mayHaveWritten;
+
     private Claim(HybridStore store, byte[] key, HybridEntry? held, bool keepsObject)
     {
         (_store, _key, _lease, _readAt) = (store, key, LeaseOf(store.Options), store.Time.GetTimestamp());
@@ -62,7 +74,7 @@ internal sealed class Claim
     }
 
     /// <summary>The moment at which the claim was taken or borrowed.</summary>
-    public ulong StartedAt { get; }
+    public ulong StartedAt { get; private init; }
 
     /// <summary>The unique number of the claim. A borrowed claim has the number of the claim or origin that it continues.</summary>
     public ulong Number { get; private init; }
@@ -84,6 +96,16 @@ internal sealed class Claim
 
     /// <summary>How long a claimed entry lives at least.</summary>
     public static TimeSpan ShortestEntryOf(HybridOptions options) => 2 * LeaseOf(options);
+
+    /// <summary>The claim that begins with a grant. Nothing is written yet.</summary>
+    public static Claim Of(HybridStore store, byte[] key, Grant grant) =>
+        new(store, key, held: null, keepsObject: false)
+        {
+            Number = grant.Version.Clock,
+            StartedAt = grant.Version.Clock,
+            Version = grant.Version,
+            _grant = grant,
+        };
 
     /// <summary>
     /// Borrows a claim without writing anything, so no other caller waits for its holder. The holder may replace the entry as long as the
@@ -146,7 +168,8 @@ internal sealed class Claim
     {
         while (true)
         {
-            await _store.Time.DelayAsync(_lease / 3, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            var delay = _grant is not null && GrantTime < _lease / 3 ? GrantTime : _lease / 3;
+            await _store.Time.DelayAsync(delay, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (stop.IsCancellationRequested)
             {
                 return;
@@ -194,6 +217,15 @@ internal sealed class Claim
     public async Task ReleaseAsync(OldObject fate = OldObject.Stays)
     {
         _fate = fate;
+        if (_grant is { } grant)
+        {
+            await _store.ReleaseAsync(_key, grant).ConfigureAwait(false);
+            if (!_mayHaveWritten)
+            {
+                return;
+            }
+        }
+
         if (!await TryReleaseAsync().ConfigureAwait(false) && !IsLost)
         {
             ReleaseInBackground();
@@ -265,9 +297,13 @@ internal sealed class Claim
             var reply = await _store.RunAtomicAsync(_key, Version, value, milliseconds, window).ConfigureAwait(false);
             if (reply.Outcome == AtomicOutcome.Changed)
             {
-                Version = reply.Version;
+                (Version, _grant, _wasTaken) = (reply.Version, null, true);
                 return reply.Outcome;
             }
+
+            // A read does not show whether a grant has ended. Only the leader's answer does.
+            _mayHaveWritten |= reply.Outcome == AtomicOutcome.Unknown;
+            _wasTaken |= _grant is not null && reply.Outcome == AtomicOutcome.NotExpected;
 
             if (
                 attempt == _attempts
@@ -290,7 +326,7 @@ internal sealed class Claim
             return false;
         }
 
-        (Version, _wasTaken) = (entry.Version, true);
+        (Version, _grant, _wasTaken) = (entry.Version, null, true);
         return true;
     }
 }

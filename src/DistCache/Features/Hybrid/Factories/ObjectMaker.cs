@@ -1,3 +1,4 @@
+using DistCache.Entries;
 using DistCache.Protocol;
 
 namespace DistCache.Hybrid;
@@ -42,8 +43,10 @@ internal sealed class ObjectMaker<T>(
         var began = _store.Time.GetTimestamp();
         var readsCluster = request.Settings.ReadsCluster;
         var wait = new ClaimWait(_store.Time, _store.Random);
-        while (isKnown && _store.Options.MaximumWait - _store.Time.GetElapsedTime(began) is { Ticks: > 0 } left)
+        var hasLostAbsentKey = false;
+        while (isKnown && held?.OwnGrant is null && _store.Options.MaximumWait - _store.Time.GetElapsedTime(began) is { Ticks: > 0 } left)
         {
+            EntryVersion waitsWhile = default;
             if (held is { } present && NumberToBorrow(present) is not 0 and var number)
             {
                 return await MakeAsync(Claim.Borrow(_store, request.EntryKey, present, number), held).ConfigureAwait(false);
@@ -58,7 +61,7 @@ internal sealed class ObjectMaker<T>(
                 }
 
                 factory.Batch?.EndLookup();
-                await wait.PauseAsync(left, abandoned).ConfigureAwait(false);
+                waitsWhile = await wait.PrepareReadAsync(claimed.Version, left, abandoned).ConfigureAwait(false);
             }
             else if (_store.LeavesOtherShape(typeof(T)) && FactoryEnding<T>.HasOtherShape(flight, request, held))
             {
@@ -74,11 +77,20 @@ internal sealed class ObjectMaker<T>(
                     _hasClusterFailed = claim is null && !_storesWithoutClaim;
                     return await MakeAsync(claim, held).ConfigureAwait(false);
                 }
+
+                if (held is null && hasLostAbsentKey)
+                {
+                    // The key has a grant that this node's reads do not see, because the primary does not decide them.
+                    factory.Batch?.EndLookup();
+                    await wait.PauseAsync(left, abandoned).ConfigureAwait(false);
+                }
+
+                hasLostAbsentKey |= held is null;
             }
 
             var (before, read) = (_scope.Objects.Peek(request.Key), flight.BeginRead());
             (isKnown, held) = await _store
-                .TryReadAsync(request.EntryKey, isRecorded: true, factory.Batch?.Window, abandoned)
+                .TryReadAsync(request.EntryKey, isRecorded: true, factory.Batch?.Window, asksForGrant: true, waitsWhile, abandoned)
                 .ConfigureAwait(false);
             if (
                 readsCluster
@@ -98,7 +110,7 @@ internal sealed class ObjectMaker<T>(
         }
 
         _hasClusterFailed = !isKnown;
-        return await MakeAsync(claim: null, held).ConfigureAwait(false);
+        return await MakeAsync(held?.OwnGrant is { } grant ? Claim.Of(_store, request.EntryKey, grant) : null, held).ConfigureAwait(false);
     }
 
     public async Task<Made<T>> RefreshAsync(HybridEntry held)

@@ -16,6 +16,7 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
     private readonly WriteCoordinator _writes = data.Writes;
     private readonly LoneWriter _loneWriter = data.LoneWriter;
     private readonly AtomicCoordinator _atomic = data.Atomic;
+    private readonly GrantClient _grants = data.Grants.Client;
     private readonly TimeProvider _time = context.Time;
     private readonly EntryScanner _scanner = new(context);
 
@@ -52,28 +53,45 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
         // A client renews its lease while the owners answer.
         var startedAt = context.Routing.Current.IsClient ? _time.GetTimestamp() : 0;
         var knowsRemovals = data.Cleaner.KnowsClears(startedAt);
-        if (_reader.TryReadHere(key, mode, out var slot, out var read))
+        var ask = mode.WaitsWhile == default ? default : _grants.CreateAsk(Slot.Of(key.Span), mode.GrantMilliseconds);
+        var reply = ask == default ? null : await _grants.WaitAsync(WaitingRead(key, mode, ask), cancellationToken).ConfigureAwait(false);
+        var slot = reply is null ? default : Slot.Of(key.Span);
+        if (reply is null && _reader.TryReadHere(key, mode, out slot, out var own))
         {
-            return _judge.Decide(key.Span, read, mode.IsForAtomic, isDoubtedByOwner: false);
+            return WithOwnGrant(key.Span, mode, _judge.Decide(key.Span, own, mode.IsForAtomic, isDoubtedByOwner: false));
         }
 
-        mode.Reserve?.Invoke(mode.GuessedLength);
-        var pending = _reads.Begin(key.Span, slot, mode.IsUse, mode.WithValue);
-        pending.Request.MaximumValueLength = mode is { Reserve: not null, WithValue: true }
-            ? mode.GuessedLength + ReadMode.UnreservedBytes
-            : mode.MaximumLength;
-        (pending.IsPaced, pending.PrefersReplica) = (mode.IsPaced, mode.PrefersReplica);
-        var reply = await _reads.RunAsync(pending, cancellationToken).ConfigureAwait(false);
-        mode.Reserve?.Invoke(-mode.GuessedLength);
-        var isDoubtedByOwner = reply is { IsInDoubt: true };
-        read = reply is null ? EntryRead.Unanswered(_reads.WhyUnanswered) : _reader.FromReply(key, slot, mode, reply);
-        if (!knowsRemovals && reply is not null)
+        EntryRead read = default;
+        try
         {
-            await data.Cleaner.Lease.CoverAsync(startedAt, cancellationToken).ConfigureAwait(false);
-        }
+            if (reply is null)
+            {
+                ask = mode.GrantMilliseconds > 0 ? _grants.CreateAsk(slot, mode.GrantMilliseconds) : default;
+                mode.Reserve?.Invoke(mode.GuessedLength);
+                reply = await _reads.RunAsync(Begin(key.Span, slot, mode, ask), cancellationToken).ConfigureAwait(false);
+                mode.Reserve?.Invoke(-mode.GuessedLength);
+            }
 
-        return _judge.Decide(key.Span, read, mode.IsForAtomic, isDoubtedByOwner);
+            var answer = reply is null ? EntryRead.Unanswered(_reads.WhyUnanswered) : _reader.FromReply(key, slot, mode, reply);
+            if (!knowsRemovals && reply is not null)
+            {
+                await data.Cleaner.Lease.CoverAsync(startedAt, cancellationToken).ConfigureAwait(false);
+            }
+
+            answer = _judge.Decide(key.Span, answer, mode.IsForAtomic, isDoubtedByOwner: reply is { IsInDoubt: true });
+            return read = WithGrant(answer, reply?.Grant, ask);
+        }
+        finally
+        {
+            // The read was cancelled, has timed out or has lost to a hedge. The primary may still have given its grant.
+            if (ask != default && !read.IsGranted && (reply is not { Role: SlotRole.Primary } || reply.Grant?.Ask == ask))
+            {
+                _grants.Release(key, ask);
+            }
+        }
     }
+
+    public Task<bool> TryReleaseAsync(ReadOnlyMemory<byte> key, Grant grant) => _grants.TryReleaseAsync(key, grant.Ask);
 
     public bool TryCopyHere(ReadOnlySpan<byte> key, Span<byte> destination, out int? length)
     {
@@ -116,4 +134,39 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
     public void ScanHere(EntryVisitor visitor, bool onlyAsPrimary) => _scanner.ScanHere(context.Routing.Current, visitor, onlyAsPrimary);
 
     public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt) => context.Tasks.Retry(part, within, attempt);
+
+    /// <summary>A longer value needs an ordinary read, which has the time for it.</summary>
+    private static ReadRequest WaitingRead(ReadOnlyMemory<byte> key, in ReadMode mode, GrantAsk ask) =>
+        new(key, SlotMapHash: 0, mode.IsUse, mode.WithValue, AsHolder: false)
+        {
+            Ask = ask,
+            WaitsWhile = mode.WaitsWhile,
+            MaximumValueLength = mode.MaximumLength is > 0 and < PeerLimits.InlineBytes ? mode.MaximumLength : PeerLimits.InlineBytes,
+        };
+
+    private static EntryRead WithGrant(in EntryRead read, Grant? grant, GrantAsk ask) =>
+        grant is null || read.Status is not (ReadStatus.Miss or ReadStatus.Removed)
+            ? read
+            : read with
+            {
+                Grant = grant,
+                IsGranted = grant.Ask == ask,
+            };
+
+    private EntryRead WithOwnGrant(ReadOnlySpan<byte> key, in ReadMode mode, in EntryRead read) =>
+        mode.GrantMilliseconds > 0
+        && read.Status is ReadStatus.Miss or ReadStatus.Removed
+        && _grants.CreateAsk(Slot.Of(key), mode.GrantMilliseconds) is { Number: > 0 } ask
+            ? WithGrant(read, data.Grants.Issuer.Ask(key, ask), ask)
+            : read;
+
+    private PendingRead Begin(ReadOnlySpan<byte> key, Slot slot, in ReadMode mode, GrantAsk ask)
+    {
+        var pending = _reads.Begin(key, slot, mode.IsUse, mode.WithValue);
+        pending.Request.MaximumValueLength = mode is { Reserve: not null, WithValue: true }
+            ? mode.GuessedLength + ReadMode.UnreservedBytes
+            : mode.MaximumLength;
+        (pending.Request.Ask, pending.IsPaced, pending.PrefersReplica) = (ask, mode.IsPaced, mode.PrefersReplica);
+        return pending;
+    }
 }

@@ -63,6 +63,15 @@ internal readonly record struct ReadMode
     /// read that has found its length, and neither waits for a frozen primary nor fetches the value twice.
     /// </summary>
     public bool PrefersReplica { get; init; }
+
+    /// <summary>Above 0, a miss asks for a <see cref="EntryRead.Grant"/> that lasts for at most this many milliseconds.</summary>
+    public int GrantMilliseconds { get; init; }
+
+    /// <summary>
+    /// A read that asks for a grant first waits briefly at the primary, while the key's grant or entry has this version. It does not wait
+    /// if the primary cannot take it.
+    /// </summary>
+    public EntryVersion WaitsWhile { get; init; }
 }
 
 /// <summary>What a read proves. <see cref="ReadJudge"/> decides that.</summary>
@@ -128,6 +137,12 @@ internal readonly record struct EntryRead(
 
     /// <summary>The owners were asked, and a replica has answered instead of the primary.</summary>
     public bool IsFromReplica { get; init; }
+
+    /// <summary>The grant of an absent key, if the read has asked for one and the primary has answered.</summary>
+    public Grant? Grant { get; init; }
+
+    /// <summary>This read has got the <see cref="Grant"/>. The caller must use it or release it.</summary>
+    public bool IsGranted { get; init; }
 
     public bool IsHit => Status == ReadStatus.Hit;
 

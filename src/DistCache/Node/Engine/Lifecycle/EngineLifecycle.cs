@@ -82,6 +82,7 @@ internal sealed class EngineLifecycle(
 
         locks.Majority.Voter.BeginLeave();
         var drain = repair.CreateDrain(options.Cluster);
+        await data.Grants.Issuer.DrainAsync(cancellationToken).ConfigureAwait(false);
         var keepsEntries = await restart.LeaveAsync().ConfigureAwait(false);
         await membership.LeaveAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 

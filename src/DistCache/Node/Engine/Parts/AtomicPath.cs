@@ -12,7 +12,8 @@ internal sealed class AtomicPath
         NearCaching near,
         OwnerLeasing leases,
         WritePath writes,
-        IAtomicQueues queues
+        IAtomicQueues queues,
+        GrantCondition grants
     )
     {
         var (time, timeouts) = (context.Time, context.Replication.Timeouts);
@@ -33,7 +34,7 @@ internal sealed class AtomicPath
         UpdateTurns = new UpdateTurns(time, timeouts);
 
         AtomicRound NewRound(IReadOnlyList<PendingAtomicOperation> batch) =>
-            new(batch, context, NewPresent(batch[0].Request.Key), entryWriter, writes.Running);
+            new(batch, context, NewPresent(batch[0].Request.Key), entryWriter, writes.Running, grants);
 
         PresentEntry NewPresent(ReadOnlyMemory<byte> key, bool isUse = true) =>
             new(key, context, near.OwnLease, copies.Outdated, writes.Handler.Overtaken) { IsUse = isUse };

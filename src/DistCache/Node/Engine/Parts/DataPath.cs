@@ -5,7 +5,7 @@ using DistCache.Routing;
 namespace DistCache.Engine;
 
 /// <summary>
-/// The part of the engine that reads and writes entries and runs atomic operations. It connects six smaller parts, each of which builds
+/// The part of the engine that reads and writes entries and runs atomic operations. It connects seven smaller parts, each of which builds
 /// only on those before it, and offers the classes that the rest of the node uses.
 /// </summary>
 internal sealed class DataPath
@@ -25,10 +25,15 @@ internal sealed class DataPath
         _leases = new OwnerLeasing(context, Copies, _near.Agreement);
         _writes = new WritePath(context, Copies, _near, _leases);
         _reads = new ReadPath(context, Copies, _near, _leases, _writes.Handler);
-        _atomic = new AtomicPath(context, Copies, _near, _leases, _writes, atomicQueues);
+        var grants = new GrantTable(context, memory.Budget.ForGrants);
+        context.Store.Watcher = grants;
+        _atomic = new AtomicPath(context, Copies, _near, _leases, _writes, atomicQueues, new GrantCondition(context, grants));
+        Grants = new GrantPath(context, grants, _reads.Responder, _atomic.Leader);
     }
 
     public CopyTracking Copies { get; }
+
+    public GrantPath Grants { get; }
 
     public NearCopies NearCopies => _near.Copies;
 
@@ -96,6 +101,7 @@ internal sealed class DataPath
 
     public void FollowMembers()
     {
+        Grants.Table.FollowRouting();
         Accesses.Follow(_context.Routing.Current.View);
         NearRecall.FollowMembers();
         NearDirectory.FollowMembers();

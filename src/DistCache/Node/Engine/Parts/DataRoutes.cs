@@ -24,6 +24,7 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
         var patches = new PatchReceiver(context.Routing, context.Store, data.Leader, replicaWrites);
         var commits = new CommitReceiver(context, replicaWrites);
         router.AddAwaited<ReadRequest>(ReadAsync, guards.SenderIsNotStale);
+        router.Add<ReleaseGrantRequest>((_, release) => Release(release));
         router.Add<TouchRequest>((_, touch) => data.Accesses.Handle(touch), guards.SenderIsNotStale);
         router.AddAwaited<WriteRequest>((_, write) => WriteAsync(write), guards.SenderIsNotStale);
         router.AddAwaited<ReplicateRequest>((from, copy) => ReplicateAsync(Sender(from), copy), guards.SenderIsNotStale);
@@ -72,8 +73,15 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
             true when guards.IsReadingFiles => RequestGuards.StillStarting,
             false when !guards.IsOpen => ReadResponder.NotMine(context.Routing.Current),
             true when read.IsFromLeader => await _leaderReads.HandleAsync(from.Name, read).ConfigureAwait(false),
+            false when read.Ask != default => WithDoubt(await data.Grants.Issuer.HandleAsync(read).ConfigureAwait(false), read.Key.Span),
             _ => WithDoubt(await data.Responder.HandleAsync(read).ConfigureAwait(false), read.Key.Span),
         };
+    }
+
+    private Ack Release(ReleaseGrantRequest release)
+    {
+        data.Grants.Table.Release(release.Key.Span, release.Ask);
+        return Ack.Instance;
     }
 
     private PeerReply WithDoubt(PeerReply reply, ReadOnlySpan<byte> key) =>

@@ -18,6 +18,9 @@ internal sealed class PendingAtomicOperation(AtomicRequest request) : TaskComple
     /// <summary>An attempt has computed its entry with this operation. Otherwise no failure of the batch can leave it in doubt.</summary>
     public bool WasApplied { get; set; }
 
+    /// <summary>The request expects a grant that an attempt has found. This is the version that the key had at that grant.</summary>
+    public EntryVersion? AbsentAtGrant { get; set; }
+
     /// <summary>
     /// Set if this item reserves the key for a commit or a read, and runs no operation. The item's task then completes when its
     /// turn begins, and later operations on the key wait for the task in this property.
@@ -128,6 +131,16 @@ internal sealed class AtomicLeader(
     /// <param name="isNext">Wait only for the running batch.</param>
     public Task TakeTurnAsync(ReadOnlyMemory<byte> key, Task end, bool isNext = false) =>
         RunAsync(new PendingAtomicOperation(CompareAndSetRequest.IsAbsent(key)) { EndOfTurn = end }, isNext);
+
+    /// <summary>Whether operations on the key are running.</summary>
+    public bool IsLeading(ReadOnlySpan<byte> key)
+    {
+        var name = Encoding.Latin1.GetString(key);
+        lock (_lock)
+        {
+            return _waiting.ContainsKey(name);
+        }
+    }
 
     /// <summary>The clock value up to which this node's versions of a key come from rounds that have ended.</summary>
     public ulong SettledUpTo(ReadOnlySpan<byte> key)

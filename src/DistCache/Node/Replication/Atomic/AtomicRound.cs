@@ -20,7 +20,8 @@ internal sealed class AtomicRound(
     NodeContext context,
     PresentEntry present,
     NextEntryWriter writer,
-    RunningWrites runningWrites
+    RunningWrites runningWrites,
+    GrantCondition grants
 )
 {
     /// <summary>
@@ -89,7 +90,7 @@ internal sealed class AtomicRound(
                 return;
             }
 
-            var next = Compute(routing, mayBeInFiles);
+            var next = Compute(routing, role, mayBeInFiles);
             var spare = NewVersion(routing);
             if (!IsAnyInTime(spare))
             {
@@ -131,8 +132,9 @@ internal sealed class AtomicRound(
 
     /// <summary>Applies all operations of the batch, each on top of the one before it.</summary>
     /// <param name="routing">The routing of this attempt.</param>
+    /// <param name="role">This node's role for the slot when the attempt began.</param>
     /// <param name="mayBeInFiles">The key may have an entry in persistence files that are not loaded yet.</param>
-    private AtomicState Compute(RoutingSnapshot routing, bool mayBeInFiles)
+    private AtomicState Compute(RoutingSnapshot routing, SlotRole role, bool mayBeInFiles)
     {
         var next = present.Held;
         foreach (var change in batch)
@@ -148,7 +150,7 @@ internal sealed class AtomicRound(
             }
 
             var (changed, outcome, number) = AtomicFunction.Apply(
-                request,
+                grants.Resolve(change, next, routing, role),
                 next,
                 version,
                 context.Time.GetUtcNow().ToUnixTimeMilliseconds()

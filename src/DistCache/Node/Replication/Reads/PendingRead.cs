@@ -63,7 +63,7 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
 
         key.CopyTo(_key);
         (_request.Key, _request.Renew, _request.WithValue, _request.Holder) = (_key.AsMemory(0, key.Length), renew, withValue, 0);
-        (_request.Trace, _request.MaximumValueLength) = (Tracing.Current, 0);
+        (_request.Trace, _request.MaximumValueLength, _request.Ask) = (Tracing.Current, 0, default);
         (Slot, StartedAt, _isFollowing, IsPaced, PrefersReplica) = (slot, startedAt, false, false, false);
     }
 

@@ -37,6 +37,7 @@ internal enum MessageKind : uint
     Touch = 22,
     Credit = 106,
     CreditReply = 107,
+    ReleaseGrant = 156,
 
     // MembershipFormats
     Probe = 32,

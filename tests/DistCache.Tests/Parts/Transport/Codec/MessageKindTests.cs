@@ -57,6 +57,7 @@ internal sealed class MessageKindTests
                 (144, 143),
                 (146, 143),
                 (150, 65),
+                (156, 23),
             ])
         );
 }

@@ -55,6 +55,8 @@ internal static class SampleMessages
 
     private const ulong Table = 0xFFFF_FFFF_FFFF_FFFF;
 
+    private static readonly GrantAsk Ask = new(uint.MaxValue, ulong.MaxValue, int.MaxValue);
+
     /// <summary>One of each kind, with those that nodes of the first release do not know.</summary>
     public static IEnumerable<PeerRequest> Requests()
     {
@@ -115,6 +117,13 @@ internal static class SampleMessages
             MaximumValueLength = int.MaxValue,
         };
         yield return new ReadRequest(Bytes("key"), Table, Renew: false, WithValue: true, AsHolder: true) { IsFromLeader = true };
+        yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false) { Ask = Ask };
+        yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false)
+        {
+            Ask = Ask,
+            WaitsWhile = Version,
+        };
+        yield return new ReleaseGrantRequest(Bytes("key"), Ask);
         yield return new LeaseRequest(Table);
         yield return new LeaseRequest(Table) { WantsReplicas = true };
         yield return new ReplicateRequest(Entry, Table, IsTemporary: false) { WaitsForAllOwners = true };
@@ -271,6 +280,7 @@ internal static class SampleMessages
         yield return new WitnessRecordsReply(IsInformed: true, Bytes("twenty bytes of data")) { KnowsClientHolders = true };
         yield return new ReadReply(ReadOutcome.Miss, SlotRole.Primary, Table, default, default, default) { IsInDoubt = true };
         yield return new ReadReply(ReadOutcome.Hit, SlotRole.Primary, Table, Version, Remaining, default) { WithheldLength = int.MaxValue };
+        yield return new ReadReply(ReadOutcome.Miss, SlotRole.Primary, Table, default, default, default) { Grant = new(Version, Ask) };
         yield return new WitnessRecordsReply(IsInformed: true, Bytes("twenty bytes of data"));
         yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: true, TimeSpan.FromHours(1))
         {

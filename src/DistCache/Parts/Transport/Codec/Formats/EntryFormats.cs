@@ -23,8 +23,17 @@ internal static class EntryFormats
                     .Write(request.WithValue)
                     .Write(request.AsHolder);
 
-                // The last four fields are optional, and omitted if they are not set.
-                if (request.IsFromLeader)
+                // The other fields are optional, and omitted if they are not set.
+                if (request.Ask != default)
+                {
+                    writer.Write(request.Holder).Write(request.Trace ?? "").Write(request.MaximumValueLength).Write(request.IsFromLeader);
+                    writer.Write(request.Ask);
+                    if (request.WaitsWhile != default)
+                    {
+                        writer.Write(request.WaitsWhile);
+                    }
+                }
+                else if (request.IsFromLeader)
                 {
                     writer.Write(request.Holder).Write(request.Trace ?? "").Write(request.MaximumValueLength).Write(true);
                 }
@@ -55,6 +64,8 @@ internal static class EntryFormats
                         reader.HasOptional(MessagePackType.String) && reader.ReadText(TraceBytes) is { Length: > 0 } trace ? trace : null,
                     MaximumValueLength = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
                     IsFromLeader = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean(),
+                    Ask = reader.HasOptional(MessagePackType.Array) ? reader.ReadAsk() : default,
+                    WaitsWhile = reader.HasOptional(MessagePackType.Array) ? reader.ReadVersion() : default,
                 }
         ),
         MessageFormat.Reply<ReadReply>(
@@ -69,7 +80,11 @@ internal static class EntryFormats
                     .Write(reply.Remaining)
                     .Value(reply.Value)
                     .List(reply.Holders, (ref writer, holder) => writer.Write(holder));
-                if (reply.WithheldLength != 0)
+                if (reply.Grant is { } grant)
+                {
+                    writer.Write(reply.IsInDoubt).Write(reply.EndsAt).Write(reply.WithheldLength).Write(grant.Version).Write(grant.Ask);
+                }
+                else if (reply.WithheldLength != 0)
                 {
                     writer.Write(reply.IsInDoubt).Write(reply.EndsAt).Write(reply.WithheldLength);
                 }
@@ -96,7 +111,14 @@ internal static class EntryFormats
                     IsInDoubt = reader.ReadFlag(),
                     EndsAt = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt64() : 0,
                     WithheldLength = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
+                    Grant = reader.HasOptional(MessagePackType.Array) ? new(reader.ReadVersion(), reader.ReadAsk()) : null,
                 }
+        ),
+        MessageFormat.Request<ReleaseGrantRequest>(
+            MessageKind.ReleaseGrant,
+            answeredBy: MessageKind.Ack,
+            write: (ref writer, request) => writer.Write(request.Key.Span).Write(request.Ask),
+            read: (ref reader) => new(Key: reader.ReadKey(), Ask: reader.ReadAsk())
         ),
         MessageFormat.Request<WriteRequest>(
             MessageKind.Write,

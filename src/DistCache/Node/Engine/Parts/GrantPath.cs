@@ -1,0 +1,14 @@
+using DistCache.Replication;
+using DistCache.Routing;
+
+namespace DistCache.Engine;
+
+/// <summary>Gives and takes the right to load an absent key.</summary>
+internal sealed class GrantPath(NodeContext context, GrantTable table, ReadResponder responder, AtomicLeader leader)
+{
+    public GrantTable Table => table;
+
+    public GrantIssuer Issuer { get; } = new(context, table, responder, leader);
+
+    public GrantClient Client { get; } = new(context, table);
+}

@@ -1,0 +1,101 @@
+using DistCache.Entries;
+using DistCache.Guarding;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// The caller's side of a <see cref="Grant"/>. Waiting reads and releases bypass the circuit breaker and the hedge delay, so they count
+/// against no primary.
+/// </summary>
+internal sealed class GrantClient(NodeContext context, GrantTable table)
+{
+    private ulong _asks;
+
+    /// <summary>A new ask, or the default if the key's primary is unlikely to give or to decide the answer.</summary>
+    public GrantAsk CreateAsk(Slot slot, int milliseconds) =>
+        FindPrimary(slot, context.Routing.Current) is null
+            ? default
+            : new(context.Routing.Current.Origin, Interlocked.Increment(ref _asks), milliseconds);
+
+    /// <summary>
+    /// Waits at the primary while the key's grant or entry has this version. Returns the primary's answer; null if the caller must read.
+    /// </summary>
+    public async ValueTask<ReadReply?> WaitAsync(ReadRequest read, CancellationToken cancellationToken)
+    {
+        var routing = context.Routing.Current;
+        if (read.Ask == default || FindPrimary(Slot.Of(read.Key.Span), routing) is not { } primary)
+        {
+            return null;
+        }
+
+        if (routing.IsSelf(primary))
+        {
+            await table.WaitWhileAsync(read.Key, read.WaitsWhile, cancellationToken).ConfigureAwait(false);
+            return null;
+        }
+
+        // The caller gives up long before the transport does, and asks the other owners.
+        read.SlotMapHash = routing.SlotMap.Hash;
+        var timeouts = context.Replication.Timeouts;
+        var sent = context
+            .PeerClient.SendAsync(primary.Address, read, PeerLimits.ReadWait + timeouts.MaximumReadTime, CancellationToken.None)
+            .AsTask();
+        await ((Task)sent)
+            .WaitAsync(PeerLimits.ReadWait + timeouts.ReplicaReply, context.Time, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (
+            sent is { IsCompletedSuccessfully: true, Result: ReadReply { WithheldLength: 0 } reply }
+            && QuorumRead.IsSettledBy(reply, routing.SlotMap.Hash, context.Replication)
+        )
+        {
+            return reply;
+        }
+
+        DiscardAsync(sent).Forget();
+        if (sent is not { IsCompletedSuccessfully: true, Result: ReadReply { Grant: null } })
+        {
+            Release(read.Key, read.Ask);
+        }
+
+        cancellationToken.ThrowIfCancellationRequested();
+        return null;
+    }
+
+    /// <summary>Releases in the background whatever an ask has got.</summary>
+    public void Release(ReadOnlyMemory<byte> key, GrantAsk ask) => TryReleaseAsync(key, ask).Forget();
+
+    /// <summary>False if the primary has not confirmed the release. The grant then ends with its time.</summary>
+    public async Task<bool> TryReleaseAsync(ReadOnlyMemory<byte> key, GrantAsk ask)
+    {
+        var routing = context.Routing.Current;
+        var primary = routing[routing.SlotMap.Owners(Slot.Of(key.Span))[0]];
+        if (routing.IsSelf(primary))
+        {
+            table.Release(key.Span, ask);
+            return true;
+        }
+
+        var release = new ReleaseGrantRequest(key, ask);
+        return !HasGrants(primary)
+            || await context
+                .PeerClient.SendAsync(primary.Address, release, context.Replication.Timeout, CancellationToken.None)
+                .ConfigureAwait(false) is Ack;
+    }
+
+    private static async Task DiscardAsync(Task<PeerReply> sent) => (await sent.ForOneWaiter().ConfigureAwait(false)).Release();
+
+    private Member? FindPrimary(Slot slot, RoutingSnapshot routing)
+    {
+        var primary = routing[routing.SlotMap.Owners(slot)[0]];
+        return
+            context.Replication.ReadFrom != ReadFrom.Majority
+            && (routing.IsSelf(primary) || (context.PeerClient.IsUsable(primary) && HasGrants(primary)))
+            ? primary
+            : null;
+    }
+
+    private bool HasGrants(Member member) => context.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Grants) == true;
+}
