@@ -63,7 +63,10 @@ internal sealed class ManyNumbers(DeployPlatform platform)
         return results;
     }
 
-    /// <summary>Each instance in turn reads a page that another has written. Then all instances read one missing page at once.</summary>
+    /// <summary>
+    /// Each instance in turn reads a page that another has written, a missing page and a missing object. Then all instances read one
+    /// missing page at once.
+    /// </summary>
     private async Task<Round> RunRoundAsync(PageCache cache, TimeSpan pause)
     {
         var (pods, cached) = (platform.Running, new PageResult[Nodes]);
@@ -79,14 +82,36 @@ internal sealed class ManyNumbers(DeployPlatform platform)
             }
         }
 
+        var (alone, single) = (await ReadMissingAsync(Page.Objects), await ReadMissingAsync(count: 1));
         await Task.Delay(pause);
-        return new(cache, cached, await platform.AskAllAsync<PageResult>(new(DeployStep.ReadPage, Page: new(cache, _pages++))));
+        return new(
+            cache,
+            cached,
+            alone,
+            single,
+            await platform.AskAllAsync<PageResult>(new(DeployStep.ReadPage, Page: new(cache, _pages++)))
+        );
+
+        async Task<PageResult[]> ReadMissingAsync(int count)
+        {
+            List<PageResult> reads = [];
+            foreach (var pod in pods)
+            {
+                await Task.Delay(pause);
+                reads.Add(await pod.AskAsync<PageResult>(new(DeployStep.ReadPage, Page: new(cache, _pages++, count))));
+            }
+
+            return [.. reads];
+        }
     }
 
     private static void Print(List<Round> results, double roundTripMilliseconds)
     {
-        Console.WriteLine("| Cache | Cached (ms) | In round trips | Missing (ms) | Loads per object | Factory calls per instance |");
-        Console.WriteLine("|---|---|---|---|---|---|");
+        Console.WriteLine(
+            "| Cache | Cached (ms) | In round trips | Missing (ms) | Loads per object | Factory calls per instance "
+                + "| Missing on one instance (ms) | One missing object (ms) |"
+        );
+        Console.WriteLine("|---|---|---|---|---|---|---|---|");
         foreach (var rounds in results.GroupBy(static round => round.Cache))
         {
             double[] cached = [.. rounds.Select(static round => round.Cached.Average(static read => read.Milliseconds))];
@@ -98,6 +123,8 @@ internal sealed class ManyNumbers(DeployPlatform platform)
                 Spread([.. rounds.Select(static round => round.Missing.Average(static read => read.Milliseconds))], "F0"),
                 Spread([.. rounds.Select(static round => round.Missing.Sum(static read => read.Loads) / (double)Page.Objects)], "F2"),
                 Spread([.. rounds.SelectMany(static round => round.Missing).Select(static read => read.FactoryCalls)], "F0"),
+                Spread([.. rounds.Select(static round => round.Alone.Average(static read => read.Milliseconds))], "F1"),
+                Spread([.. rounds.Select(static round => round.Single.Average(static read => read.Milliseconds))], "F1"),
             ];
             Console.WriteLine($"| {string.Join(" | ", cells)} |");
         }
@@ -117,5 +144,5 @@ internal sealed class ManyNumbers(DeployPlatform platform)
             _ => throw new ArgumentOutOfRangeException(nameof(cache)),
         };
 
-    private sealed record Round(PageCache Cache, PageResult[] Cached, PageResult[] Missing);
+    private sealed record Round(PageCache Cache, PageResult[] Cached, PageResult[] Alone, PageResult[] Single, PageResult[] Missing);
 }

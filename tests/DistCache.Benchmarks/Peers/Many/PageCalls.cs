@@ -15,7 +15,7 @@ internal enum PageCache
 }
 
 /// <summary>Pages with different numbers share no object.</summary>
-internal sealed record Page(PageCache Cache, int Number)
+internal sealed record Page(PageCache Cache, int Number, int Count = Page.Objects)
 {
     public const int Objects = 100;
 }
@@ -31,7 +31,7 @@ internal sealed class PageCalls(HybridCache cache, Page page)
 
     private static readonly string Text = new('x', 1_000);
 
-    private readonly int[] _ids = [.. Enumerable.Range(page.Number * Page.Objects, Page.Objects)];
+    private readonly int[] _ids = [.. Enumerable.Range(page.Number * Page.Objects, page.Count)];
     private readonly ConcurrentQueue<int> _querySizes = new();
 
     public async Task<bool> WriteAsync()
