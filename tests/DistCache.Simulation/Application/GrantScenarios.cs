@@ -2,8 +2,10 @@ using System.Text;
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Simulation.Replication;
+using Microsoft.Extensions.Caching.Hybrid;
 using static System.TimeSpan;
 using static DistCache.Simulation.Application.Shop;
+using static Microsoft.Extensions.Caching.Hybrid.HybridCacheEntryFlags;
 
 namespace DistCache.Simulation.Application;
 
@@ -162,17 +164,93 @@ public sealed class GrantScenarios
     }
 
     [Test]
-    public void Grant_WhoseReplyIsLost_IsReleased()
+    public void Grant_WhoseReplyIsLost_IsReleased([Values] bool losesRelease)
     {
         using var shop = WarmShop();
         shop.Await(shop.UpdateAsync(Client, Id, isByTag: false));
-        var losses = 0;
-        shop.Network.Loses = message => message is StampedReply { Reply: ReadReply { Grant: not null } } && losses++ == 0;
+        var (losses, releases) = (0, losesRelease ? 0 : 1);
+        shop.Network.Loses = message =>
+            message is StampedReply { Reply: ReadReply { Grant: not null } }
+                ? losses++ == 0
+                : message is StampedRequest { Request: ReleaseGrantRequest } && releases++ == 0;
 
-        shop.Await(shop.OneAsync(Client, Id));
+        shop.Await(shop.OneAsync(Client, Id), losesRelease ? FromSeconds(2) : Promptly);
 
         Assert.That((losses > 0, shop.Loads.Count), Is.EqualTo((true, 1)));
         Assert.That(shop.Await(shop.TryGetAsync(Client, Id)).Found, Is.True);
+    }
+
+    [Test]
+    public void Batch_ThatIsCancelledWhileItWaits_ReleasesEveryGrantThatItGetsLater()
+    {
+        using var shop = WarmShop();
+        using var caller = new CancellationTokenSource();
+        int[] ids = [.. Enumerable.Range(0, 128)];
+        shop.IsDown = true;
+        _ = shop.UntilLoading(shop.ManyAsync(0, ids));
+        shop.IsDown = false;
+        _ = shop.ManyAsync(Client, ids, caller.Token);
+        shop.Simulation.Run(Query / 5);
+
+        caller.Cancel();
+        shop.Simulation.Run(2 * Query);
+
+        Assert.That(Servers.Select(server => shop.TableOf(server).Bytes), Is.All.Zero);
+    }
+
+    [Test]
+    public void Callers_InOneProcessWhoseRepliesAreReordered_ShareTheGrant(
+        [Values(None, DisableDistributedCacheRead)] HybridCacheEntryFlags flags
+    )
+    {
+        using var shop = WarmShop();
+        shop.Network.Default = new Link(OneWay / 10, 5 * OneWay);
+        var releases = 0;
+        shop.Network.Sent = (_, message) => releases += message is StampedRequest { Request: ReleaseGrantRequest } ? 1 : 0;
+        int[] ids = [.. Enumerable.Range(0, 50)];
+
+        shop.Await(Task.WhenAll(ids.Concat(ids).Select(id => shop.OneAsync(Client, id, new() { Flags = flags }))));
+
+        Assert.That(shop.LoadedIds, Is.EqualTo(ids));
+        Assert.That(releases, Is.Zero);
+        Assert.That(shop.Await(Task.WhenAll(ids.Select(id => shop.TryGetAsync(0, id)))).Select(static one => one.Found), Is.All.True);
+    }
+
+    [Test]
+    public void Batches_InOneProcessWhoseRepliesAreReordered_RunOneFactoryEach()
+    {
+        using var shop = WarmShop();
+        shop.Network.Default = new Link(OneWay / 10, 5 * OneWay);
+        int[] ids = [.. Enumerable.Range(0, 50)];
+
+        shop.Await(Task.WhenAll(shop.ManyAsync(Client, ids), shop.ManyAsync(Client, ids)));
+
+        Assert.That(shop.LoadedIds, Is.EqualTo(ids));
+        Assert.That(shop.Loads, Has.Count.AtMost(2));
+    }
+
+    [Test]
+    public void Tombstone_ThatArrivesAgain_DoesNotEndTheGrant()
+    {
+        using var shop = WarmShop();
+        shop.Await(shop.UpdateAsync(Client, Id, isByTag: false));
+        var (call, store) = (shop.UntilLoading(shop.OneAsync(Client, Id)), shop.ProcessOf(NodeAt(shop, Place.Primary)).Store);
+
+        store.Apply(KeyBytes, new EntryInfo(store.VersionOf(KeyBytes), Expiration.None, 0, EntryFlags.Tombstone), default, out _);
+
+        shop.Await(call);
+        Assert.That(shop.Await(shop.TryGetAsync(0, Id)).Found, Is.True);
+    }
+
+    [Test]
+    public void Holder_WhoseProcessEnds_IsReplacedAtOnce([Values] ReadFrom readFrom)
+    {
+        using var shop = new Shop(replication: new() { ReadFrom = readFrom });
+        _ = shop.UntilLoading(shop.OneAsync(Client, Id));
+
+        shop.Simulation.Nodes[Client].Crash();
+
+        shop.Await(shop.OneAsync(NodeAt(shop, Place.Replica), Id));
     }
 
     [Test]

@@ -107,8 +107,8 @@ internal sealed class Shop : IDisposable
         return [.. found.Keys.Order().Select(id => found[id])];
     }
 
-    public async Task<string> OneAsync(int node, int id) =>
-        await _caches[node].GetOrCreateAsync(KeyOf(id), async token => (await LoadAsync(node, [id], token))[0]);
+    public async Task<string> OneAsync(int node, int id, HybridCacheEntryOptions? options = null) =>
+        await _caches[node].GetOrCreateAsync(KeyOf(id), async token => (await LoadAsync(node, [id], token))[0], options);
 
     public async Task<string> WithContextAsync(
         int node,

@@ -91,6 +91,9 @@ internal readonly record struct HybridEntry
 
     public uint Claimant { get; init; }
 
+    /// <summary>The key is absent, and its <see cref="Claim"/> is a grant.</summary>
+    public bool IsGrant { get; init; }
+
     /// <summary>The key is absent, and the read has got this grant. Its reader must use it or release it.</summary>
     public Grant? OwnGrant { get; init; }
 
@@ -140,6 +143,7 @@ internal readonly record struct HybridEntry
             Version = grant.Version,
             Claim = grant.Version.Clock,
             Claimant = grant.Ask.Claimant,
+            IsGrant = true,
             OwnGrant = isOwn ? grant : null,
         };
 

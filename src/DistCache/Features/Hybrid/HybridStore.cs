@@ -288,14 +288,8 @@ internal sealed class HybridStore(
         return await entries.RunAtomicAsync(request, AtomicMode.Passive, CancellationToken.None).ConfigureAwait(false);
     }
 
-    /// <summary>Ends a grant. If the primary does not confirm that, other nodes would wait for it, so the release is retried.</summary>
-    public async Task ReleaseAsync(byte[] key, Grant grant)
-    {
-        if (!await entries.TryReleaseAsync(key, grant).ConfigureAwait(false))
-        {
-            Retry(Claim.LeaseOf(Options), () => entries.TryReleaseAsync(key, grant));
-        }
-    }
+    /// <inheritdoc cref="IEntries.ReleaseAsync"/>
+    public Task ReleaseAsync(byte[] key, Grant grant) => entries.ReleaseAsync(key, grant);
 
     /// <summary>Retries in the background until an attempt returns true or the time runs out.</summary>
     public void Retry(TimeSpan within, Func<Task<bool>> attempt) => entries.Retry(nameof(Claim), within, attempt);

@@ -256,6 +256,7 @@ internal sealed class Lookup<T>(
                 if (running is Flight<T> { IsOutdated: false } same && same is not { IsRefresh: true, ClaimNumber: 0 } && same.TryJoin())
                 {
                     // That flight may be waiting for this call's grant.
+                    _grant = _grant is not null && same.Handover?.TryOffer(_grant) == true ? null : _grant;
                     ReleaseGrant();
                     return await JoinAsync(same, held, cancellationToken).ConfigureAwait(false);
                 }
@@ -264,7 +265,7 @@ internal sealed class Lookup<T>(
                 continue;
             }
 
-            var first = new Flight<T>(Request, factory, cancellationToken);
+            var first = new Flight<T>(Request, factory, cancellationToken) { Handover = ExpectsGrant(held) ? new() : null };
             if (!scope.Flights.TryAdd(first))
             {
                 continue;
@@ -280,6 +281,7 @@ internal sealed class Lookup<T>(
                 // Another flight has ended since this caller looked. Its entry would not prevent a second run: a local-only object has no
                 // entry, and a caller that does not read the cluster ignores it.
                 first.Withdraw();
+                _grant ??= first.Handover?.Close();
                 return default;
             }
 
@@ -295,6 +297,13 @@ internal sealed class Lookup<T>(
             }
         }
     }
+
+    /// <summary>Whether another call in this process has the key's grant, and has not started a flight with it.</summary>
+    private bool ExpectsGrant(HybridEntry? held) =>
+        held is { IsGrant: true, OwnGrant: null } granted
+        && granted.Claimant == _store.Self
+        && _earlier.Flight?.ClaimNumber != granted.Claim
+        && !Array.Exists(scope.Flights.Of(key), other => other.ClaimNumber == granted.Claim);
 
     private void ReleaseGrant()
     {

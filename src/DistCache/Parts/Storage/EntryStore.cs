@@ -236,7 +236,7 @@ internal sealed class EntryStore : IDisposable
             Journal?.Stored(key, info, value);
         }
 
-        Watcher?.Written(key);
+        Watcher?.Written(key, info.Version);
         return outcome;
     }
 

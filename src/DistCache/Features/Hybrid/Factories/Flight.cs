@@ -33,6 +33,9 @@ internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFla
     /// </summary>
     public bool IsRefresh { get; init; }
 
+    /// <summary>Null unless the flight expects its grant from a caller that is about to join.</summary>
+    public GrantHandover? Handover { get; init; }
+
     /// <summary>Further callers may join.</summary>
     public bool IsOpen => !_isClosed;
 

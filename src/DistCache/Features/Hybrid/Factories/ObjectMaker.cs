@@ -40,6 +40,11 @@ internal sealed class ObjectMaker<T>(
                 .ConfigureAwait(false);
         }
 
+        if (flight.Handover is { } handover && await handover.TakeAsync(_store.Time).ConfigureAwait(false) is { } offered)
+        {
+            held = HybridEntry.Of(offered, isOwn: true);
+        }
+
         var began = _store.Time.GetTimestamp();
         var readsCluster = request.Settings.ReadsCluster;
         var wait = new ClaimWait(_store.Time, _store.Random);

@@ -1,5 +1,6 @@
 using System.Buffers;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Replication;
@@ -86,12 +87,12 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
             // The read was cancelled, has timed out or has lost to a hedge. The primary may still have given its grant.
             if (ask != default && !read.IsGranted && (reply is not { Role: SlotRole.Primary } || reply.Grant?.Ask == ask))
             {
-                _grants.Release(key, ask);
+                _grants.ReleaseAsync(key, ask).Forget();
             }
         }
     }
 
-    public Task<bool> TryReleaseAsync(ReadOnlyMemory<byte> key, Grant grant) => _grants.TryReleaseAsync(key, grant.Ask);
+    public Task ReleaseAsync(ReadOnlyMemory<byte> key, Grant grant) => _grants.ReleaseAsync(key, grant.Ask);
 
     public bool TryCopyHere(ReadOnlySpan<byte> key, Span<byte> destination, out int? length)
     {

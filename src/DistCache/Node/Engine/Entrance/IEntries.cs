@@ -36,8 +36,8 @@ internal interface IEntries
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     ValueTask<EntryRead> ReadAsync(ReadOnlyMemory<byte> key, ReadMode mode, CancellationToken cancellationToken);
 
-    /// <summary>Ends a grant that a read has got. False if the primary has not confirmed that.</summary>
-    Task<bool> TryReleaseAsync(ReadOnlyMemory<byte> key, Grant grant);
+    /// <summary>Ends a grant that a read has got. A failed release is retried in the background.</summary>
+    Task ReleaseAsync(ReadOnlyMemory<byte> key, Grant grant);
 
     /// <summary>Reads an own entry without waiting or allocating. False if the caller must use <see cref="ReadAsync"/> instead.</summary>
     /// <param name="key">The key.</param>

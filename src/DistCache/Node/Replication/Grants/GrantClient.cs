@@ -47,28 +47,29 @@ internal sealed class GrantClient(NodeContext context, GrantTable table)
             .WaitAsync(PeerLimits.ReadWait + timeouts.ReplicaReply, context.Time, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (
-            sent is { IsCompletedSuccessfully: true, Result: ReadReply { WithheldLength: 0 } reply }
+            sent.IsCompletedSuccessfully
+            && await sent.ConfigureAwait(false) is ReadReply { WithheldLength: 0 } reply
             && QuorumRead.IsSettledBy(reply, routing.SlotMap.Hash, context.Replication)
         )
         {
             return reply;
         }
 
-        DiscardAsync(sent).Forget();
-        if (sent is not { IsCompletedSuccessfully: true, Result: ReadReply { Grant: null } })
-        {
-            Release(read.Key, read.Ask);
-        }
-
+        DiscardAsync(read, sent).Forget();
         cancellationToken.ThrowIfCancellationRequested();
         return null;
     }
 
-    /// <summary>Releases in the background whatever an ask has got.</summary>
-    public void Release(ReadOnlyMemory<byte> key, GrantAsk ask) => TryReleaseAsync(key, ask).Forget();
+    /// <summary>Ends whatever an ask has got. Until the primary confirms that, other nodes wait, so it is retried in the background.</summary>
+    public async Task ReleaseAsync(ReadOnlyMemory<byte> key, GrantAsk ask)
+    {
+        if (!await TryReleaseAsync(key, ask).ConfigureAwait(false))
+        {
+            context.Tasks.Retry(nameof(Grant), TimeSpan.FromMilliseconds(ask.Milliseconds), () => TryReleaseAsync(key, ask));
+        }
+    }
 
-    /// <summary>False if the primary has not confirmed the release. The grant then ends with its time.</summary>
-    public async Task<bool> TryReleaseAsync(ReadOnlyMemory<byte> key, GrantAsk ask)
+    private async Task<bool> TryReleaseAsync(ReadOnlyMemory<byte> key, GrantAsk ask)
     {
         var routing = context.Routing.Current;
         var primary = routing[routing.SlotMap.Owners(Slot.Of(key.Span))[0]];
@@ -80,12 +81,22 @@ internal sealed class GrantClient(NodeContext context, GrantTable table)
 
         var release = new ReleaseGrantRequest(key, ask);
         return !HasGrants(primary)
+            || !primary.IsLive
             || await context
                 .PeerClient.SendAsync(primary.Address, release, context.Replication.Timeout, CancellationToken.None)
                 .ConfigureAwait(false) is Ack;
     }
 
-    private static async Task DiscardAsync(Task<PeerReply> sent) => (await sent.ForOneWaiter().ConfigureAwait(false)).Release();
+    /// <summary>A waiting read asks only when it wakes, so its release follows its reply.</summary>
+    private async Task DiscardAsync(ReadRequest read, Task<PeerReply> sent)
+    {
+        var reply = await sent.ForOneWaiter().ConfigureAwait(false);
+        reply.Release();
+        if (reply is not ReadReply answer || answer.Grant?.Ask == read.Ask)
+        {
+            await ReleaseAsync(read.Key, read.Ask).ConfigureAwait(false);
+        }
+    }
 
     private Member? FindPrimary(Slot slot, RoutingSnapshot routing)
     {

@@ -31,7 +31,7 @@ internal sealed class GrantTable(NodeContext context, long sizeLimit) : IWriteWa
     private readonly Dictionary<ulong, Row> _rows = [];
 
     /// <summary>The last releases that have found no grant. Such a release may have overtaken its ask.</summary>
-    private readonly GrantAsk[] _released = new GrantAsk[64];
+    private readonly GrantAsk[] _released = new GrantAsk[256];
     private uint _releases;
     private long _bytes;
     private int _waiters;
@@ -93,10 +93,13 @@ internal sealed class GrantTable(NodeContext context, long sizeLimit) : IWriteWa
     {
         lock (_lock)
         {
-            _released[_releases++ % _released.Length] = ask;
             if (FindLocked(key) is { } row && row.Grant?.Ask == ask)
             {
                 EndLocked(row);
+            }
+            else
+            {
+                _released[_releases++ % _released.Length] = ask;
             }
         }
     }
@@ -125,7 +128,7 @@ internal sealed class GrantTable(NodeContext context, long sizeLimit) : IWriteWa
         }
     }
 
-    public void Written(ReadOnlySpan<byte> key)
+    public void Written(ReadOnlySpan<byte> key, EntryVersion version)
     {
         if (_isEmpty)
         {
@@ -134,7 +137,8 @@ internal sealed class GrantTable(NodeContext context, long sizeLimit) : IWriteWa
 
         lock (_lock)
         {
-            if (FindLocked(key) is { } row)
+            // A hint or a repair may bring the tombstone again that the key had at the grant.
+            if (FindLocked(key) is { } row && version > row.Absent)
             {
                 EndLocked(row);
             }
@@ -150,12 +154,19 @@ internal sealed class GrantTable(NodeContext context, long sizeLimit) : IWriteWa
         }
     }
 
-    /// <summary>Ends the grants of slots for which this node may miss writes, because it is no longer their primary or was paused.</summary>
+    /// <summary>
+    /// Ends the grants of members that are gone, and of slots for which this node may miss writes: it is no longer their primary, or was
+    /// paused.
+    /// </summary>
     public void FollowRouting()
     {
         if (!_isEmpty)
         {
-            End(row => context.Routing.Current.RoleOf(Slot.Of(row.Key)) != SlotRole.Primary);
+            var routing = context.Routing.Current;
+            var live = routing.LiveMembers.Select(static member => member.Record.Identity.Origin).ToHashSet();
+            End(row =>
+                routing.RoleOf(Slot.Of(row.Key)) != SlotRole.Primary || (row.Grant is { } grant && !live.Contains(grant.Ask.Claimant))
+            );
         }
     }
 
