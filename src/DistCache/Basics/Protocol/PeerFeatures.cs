@@ -91,6 +91,8 @@ internal enum PeerFeatures : ulong
     /// <summary>The node never refuses a peer's clear, and lets a clear replace the longer prefixes that it covers.</summary>
     CoveringClears = 134_217_728,
 
-    /// <summary>The node heeds <see cref="ReadRequest.Ask"/> and <see cref="ReadRequest.WaitsWhile"/>, and waits for others' grants.</summary>
+    /// <summary>
+    /// The node heeds <see cref="ReadRequest.Ask"/> and <see cref="ReadRequest.WaitsWhile"/>, and waits for others' grants.
+    /// </summary>
     Grants = 268_435_456,
 }

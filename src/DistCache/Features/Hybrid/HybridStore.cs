@@ -139,7 +139,9 @@ internal sealed class HybridStore(
     public ValueTask<(bool IsKnown, HybridEntry? Entry)> TryReadAsync(byte[] key, CancellationToken cancellationToken) =>
         TryReadAsync(key, isRecorded: true, batch: null, asksForGrant: false, waitsWhile: default, cancellationToken);
 
-    /// <summary>The same read, for a caller that may record the operation itself, that belongs to a batch, or that would claim the key.</summary>
+    /// <summary>
+    /// The same read, for a caller that may record the operation itself, that belongs to a batch, or that would claim the key.
+    /// </summary>
     /// <param name="key">The key.</param>
     /// <param name="isRecorded">The read counts as an internal operation.</param>
     /// <param name="batch">Paces a long value.</param>

@@ -296,7 +296,9 @@ internal static class PeerLimits
     /// <summary>Larger values are sent in chunks on the bulk connection.</summary>
     public const int InlineBytes = 64 << 10;
 
-    /// <summary>A read waits at the primary for at most this long. Its caller then checks whether the key's loader is still alive.</summary>
+    /// <summary>
+    /// A read waits at the primary for at most this long. Its caller then checks whether the key's loader is still alive.
+    /// </summary>
     public static readonly TimeSpan ReadWait = TimeSpan.FromMilliseconds(100);
 
     /// <summary>

@@ -31,7 +31,9 @@ internal sealed class BatchTurns
         /// <summary>Marks all code that the calling method runs from now on as running in this turn.</summary>
         public void Enter() => Running.Value = this;
 
-        /// <summary>Lets others run while this code waits for a factory, whose result may be in the queue. False if they run already.</summary>
+        /// <summary>
+        /// Lets others run while this code waits for a factory, whose result may be in the queue. False if they run already.
+        /// </summary>
         public bool TrySuspend() => Interlocked.Exchange(ref _end, null)?.TrySetResult() == true;
 
         public async ValueTask ResumeAsync()

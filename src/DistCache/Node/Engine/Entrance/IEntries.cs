@@ -56,7 +56,9 @@ internal interface IEntries
     /// </param>
     bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound);
 
-    /// <summary>Like <see cref="IsCurrent"/>, for an entry with a sliding expiration. True renews it on all owners, in the background.</summary>
+    /// <summary>
+    /// Like <see cref="IsCurrent"/>, for an entry with a sliding expiration. True renews it on all owners, in the background.
+    /// </summary>
     /// <param name="ticket">The entry's ticket.</param>
     /// <param name="now">The current timestamp of the node's clock.</param>
     /// <param name="window">The sliding expiration in milliseconds.</param>

@@ -60,7 +60,9 @@ internal sealed class GrantClient(NodeContext context, GrantTable table)
         return null;
     }
 
-    /// <summary>Ends whatever an ask has got. Until the primary confirms that, other nodes wait, so it is retried in the background.</summary>
+    /// <summary>
+    /// Ends whatever an ask has got. Until the primary confirms that, other nodes wait, so it is retried in the background.
+    /// </summary>
     public async Task ReleaseAsync(ReadOnlyMemory<byte> key, GrantAsk ask)
     {
         if (!await TryReleaseAsync(key, ask).ConfigureAwait(false))

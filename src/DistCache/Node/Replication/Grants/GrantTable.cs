@@ -66,7 +66,9 @@ internal sealed class GrantTable(NodeContext context, long sizeLimit) : IWriteWa
         }
     }
 
-    /// <summary>Returns the key's grant, which is a new one if the key had none. Null if there is no room, or the ask is released.</summary>
+    /// <summary>
+    /// Returns the key's grant, which is a new one if the key had none. Null if there is no room, or the ask is released.
+    /// </summary>
     /// <param name="key">The key.</param>
     /// <param name="ask">The ask.</param>
     /// <param name="absent">The version of the key's tombstone; default for none.</param>
@@ -104,7 +106,9 @@ internal sealed class GrantTable(NodeContext context, long sizeLimit) : IWriteWa
         }
     }
 
-    /// <summary>Waits for at most <see cref="PeerLimits.ReadWait"/> while the key's grant or entry has this version, unless the table is full.</summary>
+    /// <summary>
+    /// Waits for at most <see cref="PeerLimits.ReadWait"/> while the key's grant or entry has this version, unless the table is full.
+    /// </summary>
     public async ValueTask WaitWhileAsync(ReadOnlyMemory<byte> key, EntryVersion version, CancellationToken cancellationToken)
     {
         if (TryAddWaiter(key.Span) is not var (row, granted))
