@@ -23,12 +23,11 @@ internal static class ElementCodec
     public static EntryVersion ReadVersion(this ref BodyReader reader) =>
         reader.ReadArray(static (ref fields) => new EntryVersion(fields.ReadUInt64(), fields.ReadUInt32()));
 
-    /// <summary>[claimant, number, milliseconds]</summary>
+    /// <summary>Three fields, not an array: claimant, number, milliseconds.</summary>
     public static ref BodyWriter Write(this ref BodyWriter writer, GrantAsk ask) =>
-        ref writer.Array(3).Write(ask.Claimant).Write(ask.Number).Write(ask.Milliseconds);
+        ref writer.Write(ask.Claimant).Write(ask.Number).Write(ask.Milliseconds);
 
-    public static GrantAsk ReadAsk(this ref BodyReader reader) =>
-        reader.ReadArray(static (ref fields) => new GrantAsk(fields.ReadUInt32(), fields.ReadUInt64(), fields.ReadInt32()));
+    public static GrantAsk ReadAsk(this ref BodyReader reader) => new(reader.ReadUInt32(), reader.ReadUInt64(), reader.ReadInt32());
 
     /// <summary>[absolute or nil, window, idle], in milliseconds</summary>
     public static ref BodyWriter Write(this ref BodyWriter writer, RemainingTime remaining) =>

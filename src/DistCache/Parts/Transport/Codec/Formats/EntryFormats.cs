@@ -27,11 +27,7 @@ internal static class EntryFormats
                 if (request.Ask != default)
                 {
                     writer.Write(request.Holder).Write(request.Trace ?? "").Write(request.MaximumValueLength).Write(request.IsFromLeader);
-                    writer.Write(request.Ask);
-                    if (request.WaitsWhile != default)
-                    {
-                        writer.Write(request.WaitsWhile);
-                    }
+                    writer.Write(request.Ask).Write(request.WaitsWhile);
                 }
                 else if (request.IsFromLeader)
                 {
@@ -64,8 +60,8 @@ internal static class EntryFormats
                         reader.HasOptional(MessagePackType.String) && reader.ReadText(TraceBytes) is { Length: > 0 } trace ? trace : null,
                     MaximumValueLength = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
                     IsFromLeader = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean(),
-                    Ask = reader.HasOptional(MessagePackType.Array) ? reader.ReadAsk() : default,
-                    WaitsWhile = reader.HasOptional(MessagePackType.Array) ? reader.ReadVersion() : default,
+                    Ask = reader.HasOptional(MessagePackType.Integer) is var asks && asks ? reader.ReadAsk() : default,
+                    WaitsWhile = asks ? reader.ReadVersion() : default,
                 }
         ),
         MessageFormat.Reply<ReadReply>(
@@ -82,7 +78,7 @@ internal static class EntryFormats
                     .List(reply.Holders, (ref writer, holder) => writer.Write(holder));
                 if (reply.Grant is { } grant)
                 {
-                    writer.Write(reply.IsInDoubt).Write(reply.EndsAt).Write(reply.WithheldLength).Write(grant.Version).Write(grant.Ask);
+                    writer.Write(reply.IsInDoubt).Write(reply.EndsAt).Write(reply.WithheldLength).Write(grant.Ask).Write(grant.Version);
                 }
                 else if (reply.WithheldLength != 0)
                 {
@@ -111,7 +107,7 @@ internal static class EntryFormats
                     IsInDoubt = reader.ReadFlag(),
                     EndsAt = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt64() : 0,
                     WithheldLength = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
-                    Grant = reader.HasOptional(MessagePackType.Array) ? new(reader.ReadVersion(), reader.ReadAsk()) : null,
+                    Grant = reader.HasOptional(MessagePackType.Integer) ? new(Ask: reader.ReadAsk(), Version: reader.ReadVersion()) : null,
                 }
         ),
         MessageFormat.Request<ReleaseGrantRequest>(
