@@ -108,10 +108,10 @@ internal sealed class ManyNumbers(DeployPlatform platform)
     private static void Print(List<Round> results, double roundTripMilliseconds)
     {
         Console.WriteLine(
-            "| Cache | Cached (ms) | In round trips | Missing (ms) | Loads per object | Factory calls per instance "
+            "| Cache | Cached (ms) | In round trips | Missing (ms) | CPU (ms) | Loads per object | Factory calls per instance "
                 + "| Missing on one instance (ms) | One missing object (ms) |"
         );
-        Console.WriteLine("|---|---|---|---|---|---|---|---|");
+        Console.WriteLine("|---|---|---|---|---|---|---|---|---|");
         foreach (var rounds in results.GroupBy(static round => round.Cache))
         {
             double[] cached = [.. rounds.Select(static round => round.Cached.Average(static read => read.Milliseconds))];
@@ -121,6 +121,7 @@ internal sealed class ManyNumbers(DeployPlatform platform)
                 Spread(cached, "F1"),
                 $"{Measure.Median(cached) / roundTripMilliseconds:F1}",
                 Spread([.. rounds.Select(static round => round.Missing.Average(static read => read.Milliseconds))], "F0"),
+                Spread([.. rounds.Select(static round => round.Missing.Sum(static read => read.CpuMilliseconds))], "F0"),
                 Spread([.. rounds.Select(static round => round.Missing.Sum(static read => read.Loads) / (double)Page.Objects)], "F2"),
                 Spread([.. rounds.SelectMany(static round => round.Missing).Select(static read => read.FactoryCalls)], "F0"),
                 Spread([.. rounds.Select(static round => round.Alone.Average(static read => read.Milliseconds))], "F1"),

@@ -20,8 +20,8 @@ internal sealed record Page(PageCache Cache, int Number, int Count = Page.Object
     public const int Objects = 100;
 }
 
-/// <summary>One read of a page on one instance.</summary>
-internal sealed record PageResult(double Milliseconds, int Loads, int FactoryCalls);
+/// <summary>One read of a page on one instance, and the CPU time of that process during the read.</summary>
+internal sealed record PageResult(double Milliseconds, int Loads, int FactoryCalls, double CpuMilliseconds);
 
 /// <summary>Writes or reads the objects of one page on one instance.</summary>
 internal sealed class PageCalls(HybridCache cache, Page page)
@@ -42,14 +42,14 @@ internal sealed class PageCalls(HybridCache cache, Page page)
 
     public async Task<PageResult> ReadAsync()
     {
-        var start = Stopwatch.GetTimestamp();
+        var (start, cpuBefore) = (Stopwatch.GetTimestamp(), Environment.CpuUsage.TotalTime);
         var products =
             page.Cache == PageCache.Batch
                 ? (await cache.GetOrCreateManyAsync(_ids, KeyOf, QueryAsync)).Values
                 : await Task.WhenAll(_ids.Select(ReadOneAsync));
-        var elapsed = Stopwatch.GetElapsedTime(start);
+        var (elapsed, cpu) = (Stopwatch.GetElapsedTime(start), Environment.CpuUsage.TotalTime - cpuBefore);
         return products.ToHashSet().SetEquals(_ids.Select(static id => new Product(id, Text)))
-            ? new(elapsed.TotalMilliseconds, _querySizes.Sum(), _querySizes.Count)
+            ? new(elapsed.TotalMilliseconds, _querySizes.Sum(), _querySizes.Count, cpu.TotalMilliseconds)
             : throw new InvalidOperationException($"{page} has missing or wrong objects.");
     }
 
