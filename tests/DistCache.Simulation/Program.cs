@@ -9,8 +9,12 @@ namespace DistCache.Simulation;
 /// </summary>
 internal static class Program
 {
+    /// <summary>No test runner is there to show a test's output.</summary>
+    public static bool IsRunning { get; private set; }
+
     private static int Main(string[] arguments)
     {
+        IsRunning = true;
         var known = Array.ConvertAll(SwarmCatalog.All, static swarm => swarm.Name);
         var names = arguments is [not "all" and var list, ..] ? list.Split(',') : known;
         if (arguments.Length < 2 || names.Except(known).Any())

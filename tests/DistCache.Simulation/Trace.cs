@@ -38,7 +38,7 @@ internal sealed class Trace
 
         if (IsLive)
         {
-            TestContext.Progress.WriteLine(line);
+            (Program.IsRunning ? Console.Out : TestContext.Progress).WriteLine(line);
         }
     }
 

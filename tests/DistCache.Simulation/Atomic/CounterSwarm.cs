@@ -28,13 +28,17 @@ public sealed class CounterSwarm
     [Category("Slow")]
     public void AtomicOperations_WithPatches_AreLinearizable(SeedBatch batch) => Seeds.Run(batch, "counter-patches");
 
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
+    public void AtomicOperations_InTheReplicatedLayout_AreLinearizable(SeedBatch batch) => Seeds.Run(batch, "replicated-counter");
+
     internal static string Run(int seed) => Run(seed, clients: 0);
 
-    internal static string Run(int seed, int clients, bool sendsPatches = false)
+    internal static string Run(int seed, int clients, bool sendsPatches = false, ReplicatedLayout? layout = null)
     {
         var shape = new Random(seed);
-        var options = new ReplicationOptions { ReplicaCount = shape.Next(1, 3), WriteAck = (WriteAck)shape.Next(3) };
-        using var cluster = new CacheCluster(shape.Next(2, 6), seed, Keys, options, clients: clients);
+        var options = layout?.Options ?? new ReplicationOptions { ReplicaCount = shape.Next(1, 3), WriteAck = (WriteAck)shape.Next(3) };
+        using var cluster = new CacheCluster(layout?.Servers ?? shape.Next(2, 6), seed, Keys, options, clients: clients);
         cluster.Form();
         var callers = new AtomicCallers(cluster, Keys, Era, sendsPatches);
         callers.Start(changesPerSecond: 10);

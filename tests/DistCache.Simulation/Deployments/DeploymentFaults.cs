@@ -3,8 +3,6 @@ namespace DistCache.Simulation.Deployments;
 /// <summary>What a platform and its users do to an application, at random. Most events outlast their call, so they overlap.</summary>
 internal sealed class DeploymentFaults(Deployment deployment)
 {
-    private const int MostReplicas = 5;
-
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
     private readonly List<ImportStall> _ambushes = [];
@@ -42,7 +40,7 @@ internal sealed class DeploymentFaults(Deployment deployment)
                 deployment.Simulation.Schedule(Between(5, 90), null, Controller.RollBack);
                 break;
             case 2:
-                Controller.Scale(Random.Next(1, MostReplicas + 1));
+                Controller.Scale(Random.Next(1, deployment.Shape.MostReplicas + 1));
                 break;
             case 3 when Controller.Replicas > 1:
                 Controller.Scale(Random.Next(1, Controller.Replicas), kills: true);

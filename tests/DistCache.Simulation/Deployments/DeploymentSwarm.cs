@@ -13,17 +13,25 @@ public sealed class DeploymentSwarm
     [Category("Slow")]
     public void Deployments_WithDisks_KeepThePromisesAndRecover(SeedBatch batch) => Seeds.Run(batch, "deployment-disks");
 
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
+    public void Deployments_InTheReplicatedLayout_KeepThePromisesAndRecover(SeedBatch batch) => Seeds.Run(batch, "replicated-deployment");
+
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string RunWithoutDisks(int seed) => Run(seed, hasDisks: false);
 
     /// <inheritdoc cref="RunWithoutDisks"/>
     internal static string RunWithDisks(int seed) => Run(seed, hasDisks: true);
 
-    private static string Run(int seed, bool hasDisks)
+    /// <inheritdoc cref="RunWithoutDisks"/>
+    internal static string RunReplicated(int seed) => Run(seed, hasDisks: seed % 3 == 0, ReplicatedLayout.Of(seed));
+
+    private static string Run(int seed, bool hasDisks, ReplicatedLayout? layout = null)
     {
         var choice = new Random(~seed);
-        var shape = new Shape(choice.GetItems([1, 2, 2, 3, 3, 3, 4], 1)[0], hasDisks)
+        var shape = new Shape(layout?.Servers ?? choice.GetItems([1, 2, 2, 3, 3, 3, 4], 1)[0], hasDisks)
         {
+            Layout = layout,
             Hosts = choice.Next(2, 5),
             Surge = choice.Next(1, 3),
             NamesNodes = choice.Next(2) == 0,

@@ -5,6 +5,12 @@ namespace DistCache.Simulation.Deployments;
 /// <param name="HasDisks">A StatefulSet: a replacement has the name and the volume of its predecessor, but a new address.</param>
 internal sealed record Shape(int Replicas, bool HasDisks = false)
 {
+    /// <summary>Null for the default settings.</summary>
+    public ReplicatedLayout? Layout { get; init; }
+
+    /// <summary>The most instances that an autoscaler asks for.</summary>
+    public int MostReplicas => Layout is null ? 5 : Math.Max(Replicas, Layout.ReplicaCount + 2);
+
     /// <summary>The machines on which the platform places its pods in turn.</summary>
     public int Hosts { get; init; } = 8;
 

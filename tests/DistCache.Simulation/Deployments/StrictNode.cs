@@ -14,6 +14,7 @@ internal static class StrictNode
         {
             Strict = true,
             Cluster = { Name = "shop", NodeName = shape.HasDisks || shape.NamesNodes ? node.Name : null },
+            Replication = shape.Layout?.Options ?? new(),
             Memory = { SizeLimit = 2 * CacheProcess.SizeLimit },
         };
         if (shape.HasDisks)

@@ -10,7 +10,6 @@ internal sealed class Cluster : IDisposable
     private readonly ClusterProfile _profile;
     private readonly Func<SimulatedNode, Seams, Func<Seams, MembershipProcess>, IProcess> _compose;
     private readonly List<PeerAddress> _seeds = [];
-    private readonly int _replicaCount;
     private int _added;
     private (MembershipView[] Views, bool AreOne) _lastComparison = ([], true);
 
@@ -31,7 +30,7 @@ internal sealed class Cluster : IDisposable
     {
         _compose = compose ?? ((_, seams, membership) => membership(seams));
         _profile = profile;
-        _replicaCount = replicaCount;
+        ReplicaCount = replicaCount;
         Timing = SwimTiming.Of(profile);
         Simulation = new Simulation(Environment.GetEnvironmentVariable("DISTCACHE_SEED") is { } given ? int.Parse(given, null) : seed);
         Simulation.Checkers.AddRange([new SoundViews(), new OnlyForward(), Ownership, new OneView(), new NoErrors()]);
@@ -44,6 +43,9 @@ internal sealed class Cluster : IDisposable
     }
 
     public Simulation Simulation { get; }
+
+    /// <summary>What the processes that start from now on tell the others that they want.</summary>
+    public int ReplicaCount { get; set; }
 
     public SwimTiming Timing { get; }
 
@@ -81,7 +83,7 @@ internal sealed class Cluster : IDisposable
                     NodeName.Parse(self.Name),
                     self.Advertised ?? self.Address,
                     "",
-                    _replicaCount,
+                    ReplicaCount,
                     _profile,
                     TimeSpan.FromSeconds(5)
                 )

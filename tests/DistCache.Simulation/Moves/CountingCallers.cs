@@ -12,6 +12,8 @@ internal sealed class CountingCallers(Simulation simulation)
     private readonly Dictionary<SimulatedNode, Task> _callers = [];
     private int _locks;
 
+    public IReadOnlyCollection<SimulatedNode> Nodes => _callers.Keys;
+
     public void Start(SimulatedNode node)
     {
         _callers[node] = Task.CompletedTask;

@@ -18,10 +18,11 @@ internal sealed class MovingCluster : IDisposable
         int seed = 1,
         ReplicationOptions? options = null,
         long sizeLimit = 32 << 20,
-        Eviction eviction = Eviction.Lru
+        Eviction eviction = Eviction.Lru,
+        int clients = 0
     )
     {
-        Cluster = new CacheCluster(nodes, seed, keys: 12, options, sizeLimit, eviction: eviction).Form();
+        Cluster = new CacheCluster(nodes, seed, keys: 12, options, sizeLimit, clients: clients, eviction: eviction).Form();
         Cluster.ReadinessWait = TimeSpan.FromMinutes(4);
         Run(seconds: 4);
         Simulation.Network.Sent = (_, message) =>
@@ -59,10 +60,15 @@ internal sealed class MovingCluster : IDisposable
 
     public void SlowDown(long bytesPerSecond = SlowBytesPerSecond) => Simulation.Network.BytesPerSecond = bytesPerSecond;
 
-    public SimulatedNode Start()
+    public SimulatedNode Start(bool isClient = false)
     {
         var node = Cluster.AddServer();
-        Cluster.Members.Seeds.Add(node.Address);
+        node.IsClient = isClient;
+        if (!isClient)
+        {
+            Cluster.Members.Seeds.Add(node.Address);
+        }
+
         node.Start();
         return node;
     }

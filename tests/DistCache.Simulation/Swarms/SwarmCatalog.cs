@@ -59,6 +59,31 @@ internal static class SwarmCatalog
         new("majority", MajoritySwarm.Run, 6, 32, Goal.LockLease | Goal.Vote | Goal.DeclaredDead),
         new("deployment", DeploymentSwarm.RunWithoutDisks, 3, 24, Goal.Import | Goal.LockLease | Goal.Vote),
         new("deployment-disks", DeploymentSwarm.RunWithDisks, 2, 16, Goal.Import | Goal.LockLease | Goal.Vote),
+        new(
+            "replicated-cache",
+            static seed => CacheSwarm.Run(seed, clients: seed % 3 == 0 ? 1 : 0, layout: ReplicatedLayout.Of(seed)),
+            4,
+            20,
+            Goal.Import | Goal.ReplicaLease | Goal.ReplicaRead | Goal.AgedCluster,
+            Conditions.DriftForReads
+        ),
+        new(
+            "replicated-near",
+            static seed => NearSwarm.Run(seed, clients: seed % 3 == 0 ? 1 : 0, layout: ReplicatedLayout.Of(seed)),
+            2,
+            8,
+            Goal.ReplicaLease | Goal.ReplicaRead,
+            Conditions.DriftForReads
+        ),
+        new(
+            "replicated-counter",
+            static seed => CounterSwarm.Run(seed, clients: seed % 3 == 0 ? 1 : 0, layout: ReplicatedLayout.Of(seed)),
+            3,
+            20,
+            Goal.AtomicOperation | Goal.Import
+        ),
+        new("replicated-deployment", DeploymentSwarm.RunReplicated, 2, 12, Goal.Import | Goal.LockLease | Goal.Vote),
+        new("replicated-move", LayoutSwarm.Run, 2, 12, Goal.Import | Goal.AtomicOperation | Goal.ReplicaRead),
         new("application", ApplicationSwarm.Run, 4, 24, Goal.LockLease | Goal.NearLease | Goal.AtomicOperation),
         new("application-clients", static seed => ApplicationSwarm.Run(seed, clients: 2), 2, 10, Goal.LockLease | Goal.NearLease),
         new(

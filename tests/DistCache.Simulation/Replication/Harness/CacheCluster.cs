@@ -102,7 +102,8 @@ internal sealed class CacheCluster : IDisposable
 
     public IReadOnlyList<SimulatedNode> Clients => [.. Nodes.Where(static node => node.IsClient)];
 
-    public ReplicationOptions Options { get; }
+    /// <summary>The settings of the processes that start from now on.</summary>
+    public ReplicationOptions Options { get; private set; }
 
     /// <summary>A client has only the settings of a caller. It must take the others from the servers.</summary>
     private ReplicationOptions ClientOptions =>
@@ -191,6 +192,9 @@ internal sealed class CacheCluster : IDisposable
 
     /// <summary>Adds a server that is set up as the first one, and does not start it.</summary>
     public SimulatedNode AddServer() => Members.Add();
+
+    /// <summary>Gives the processes that start from now on other settings.</summary>
+    public void Reconfigure(ReplicationOptions options) => (Options, Members.ReplicaCount) = (options, options.ReplicaCount);
 
     public CacheCluster Form()
     {

@@ -242,13 +242,13 @@ internal sealed class CacheProcess : IProcess
         var traced = Encoding.UTF8.GetBytes(TracedKey);
         var concerns = request switch
         {
-            ReadRequest read => read.Key.Span.SequenceEqual(traced),
-            WriteRequest write => write.Key.Span.SequenceEqual(traced),
-            ReplicateRequest replicate => replicate.Entry.Key.Span.SequenceEqual(traced),
-            AtomicRequest change => change.Key.Span.SequenceEqual(traced),
-            AtomicCopyRequest copy => copy.Entry.Key.Span.SequenceEqual(traced),
-            CompareRequest compare => compare.Held.Any(held => held.Key.Span.SequenceEqual(traced)),
-            _ => reply is TransferReply transfer && transfer.Entries.Any(entry => entry.Key.Span.SequenceEqual(traced)),
+            ReadRequest read => read.Key.Span.EndsWith(traced),
+            WriteRequest write => write.Key.Span.EndsWith(traced),
+            ReplicateRequest replicate => replicate.Entry.Key.Span.EndsWith(traced),
+            AtomicRequest change => change.Key.Span.EndsWith(traced),
+            AtomicCopyRequest copy => copy.Entry.Key.Span.EndsWith(traced),
+            CompareRequest compare => compare.Held.Any(held => held.Key.Span.EndsWith(traced)),
+            _ => reply is TransferReply transfer && transfer.Entries.Any(entry => entry.Key.Span.EndsWith(traced)),
         };
         if (concerns)
         {

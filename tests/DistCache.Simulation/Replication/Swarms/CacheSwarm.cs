@@ -33,6 +33,10 @@ public sealed class CacheSwarm
     [Category("Slow")]
     public void Faults_WithClients_BreakNoPromise(SeedBatch batch) => Seeds.Run(batch, "cache-clients");
 
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
+    public void Faults_InTheReplicatedLayout_BreakNoPromise(SeedBatch batch) => Seeds.Run(batch, "replicated-cache");
+
     [Test]
     [Category("Slow")]
     [Category("Extended")]
@@ -42,7 +46,7 @@ public sealed class CacheSwarm
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed) => Run(seed, clients: 0);
 
-    internal static string Run(int seed, int clients, bool hasTier = false)
+    internal static string Run(int seed, int clients, bool hasTier = false, ReplicatedLayout? layout = null)
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions
@@ -54,6 +58,7 @@ public sealed class CacheSwarm
             WriteAck = (WriteAck)shape.Next(3),
             ReadFrom = shape.Next(4) == 0 ? ReadFrom.Majority : ReadFrom.Primary,
         };
+        options = layout?.Options ?? options;
         var war = Wars[shape.Next(Wars.Length)];
         var withCuts = shape.Next(3) > 0;
 
@@ -61,7 +66,7 @@ public sealed class CacheSwarm
         // fills a batch of a transfer.
         var isLarge = seed % 8 == 0 && SwarmRun.Current?.Conditions.IsAged != true;
         using var cluster = new CacheCluster(
-            shape.Next(5) == 0 ? shape.Next(1, 3) : shape.Next(3, 6),
+            layout?.Servers ?? (shape.Next(5) == 0 ? shape.Next(1, 3) : shape.Next(3, 6)),
             seed,
             Keys,
             ReplicaReadCheck.Adjust(options),

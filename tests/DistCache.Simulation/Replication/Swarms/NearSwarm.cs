@@ -30,14 +30,18 @@ public sealed class NearSwarm
     [Category("Slow")]
     public void Copies_WithClients_AreNeverStale(SeedBatch batch) => Seeds.Run(batch, "near-clients");
 
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    [Category("Slow")]
+    public void Replicas_InTheReplicatedLayout_AreNeverStale(SeedBatch batch) => Seeds.Run(batch, "replicated-near");
+
     public static string Run(int seed) => Run(seed, clients: 0);
 
-    internal static string Run(int seed, int clients, bool hasTier = false)
+    internal static string Run(int seed, int clients, bool hasTier = false, ReplicatedLayout? layout = null)
     {
         var shape = new Random(seed);
-        var options = new ReplicationOptions { ReplicaCount = shape.Next(3), WriteAck = (WriteAck)shape.Next(3) };
+        var options = layout?.Options ?? new ReplicationOptions { ReplicaCount = shape.Next(3), WriteAck = (WriteAck)shape.Next(3) };
         using var cluster = new CacheCluster(
-            shape.Next(3, 6),
+            layout?.Servers ?? shape.Next(3, 6),
             seed,
             Keys,
             ReplicaReadCheck.Adjust(options),
