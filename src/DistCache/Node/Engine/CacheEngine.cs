@@ -27,7 +27,7 @@ internal sealed class CacheEngine : IDisposable
         var departed = new DepartedMembers(time, replication.TombstoneLifetime, seams.MayHavePeers);
         var absent = new AbsentMembers(time);
         var unresponsive = new UnresponsiveOwners(absent, seams.Clock, time);
-        var routing = new RoutingManager(seams.Self, departed, absent, unresponsive, new(seams.Clock), replication.ReplicaCount, logger);
+        var routing = new RoutingManager(seams.Self, departed, absent, unresponsive, new(seams.Clock), logger);
         Membership = new MembershipLink(routing, seams.Time);
         var peerTags = new PeerTags(() => routing.Members, logger);
         var peerClient = new PeerClient(seams.Transport, time, replication.Timeouts, peerTags, Membership.ExchangeAsync);

@@ -18,13 +18,12 @@ internal sealed class RoutingManager(
     AbsentMembers absent,
     UnresponsiveOwners unresponsive,
     SlotMapHistory history,
-    int replicaCount,
     ILogger logger
 )
 {
     private readonly Lock _lock = new();
     private volatile MembershipView _members = view;
-    private volatile RoutingSnapshot _current = new(view, BuildSlotMap([LastOwnerOf(view)], replicaCount), SlotImportState.Nothing());
+    private volatile RoutingSnapshot _current = new(view, BuildSlotMap([LastOwnerOf(view)]), SlotImportState.Nothing());
     private HashSet<NodeIdentity> _staleServers = [];
 
     /// <summary>The members, or what this node knows about them, changed.</summary>
@@ -172,8 +171,9 @@ internal sealed class RoutingManager(
     }
 
     /// <summary>
-    /// Records that a member, or this node, has loaded saved entries. This node imports all its slots from that member, and its reads ask
-    /// that member until then. The new epoch ends all leases and tickets, and tells watchers that keys may have changed.
+    /// Records that a member, or this node, has loaded saved entries, or that a member has writes which this node has missed. This node
+    /// imports all its slots from that member, and its reads ask that member until then. The new epoch ends all leases and tickets, and
+    /// tells watchers that keys may have changed.
     /// </summary>
     public void RequireImportFrom(NodeName loader)
     {
@@ -213,7 +213,7 @@ internal sealed class RoutingManager(
         var asksReturned = view.Members.Any(member =>
             HasReturned(member, old) && (old.Knows(member.Record.Identity) || IsOfSmallerSide(view, old))
         );
-        var slotMap = IsSameSlotMap(old.SlotMap, settled, replicaCount) ? old.SlotMap : BuildSlotMap(settled, replicaCount);
+        var slotMap = IsSameSlotMap(old.SlotMap, settled) ? old.SlotMap : BuildSlotMap(settled);
         var isNews =
             revalidatesAll || asksReturned || slotMap != old.SlotMap || settled.Exists(member => !old.Knows(member.Record.Identity));
         isNews = isNews || StandsInForMoreSlots(old, view, slotMap);
@@ -222,15 +222,12 @@ internal sealed class RoutingManager(
         return new RoutingSnapshot(view, slotMap, import, departed.IsDataPossiblyStale);
     }
 
-    /// <summary>
-    /// A client imports nothing. It begins a new epoch only to end its leases. Its own replica count is ignored, since the servers do not
-    /// use it either.
-    /// </summary>
+    /// <summary>A client imports nothing. It begins a new epoch only to end its leases.</summary>
     private RoutingSnapshot NextOfClient(RoutingSnapshot old)
     {
         var view = _members with { Members = _members.Members.RemoveAll(member => _staleServers.Contains(member.Record.Identity)) };
         var settled = SettledOf(view);
-        var slotMap = IsSameSlotMap(old.SlotMap, settled, own: 0) ? old.SlotMap : BuildSlotMap(settled, own: 0);
+        var slotMap = IsSameSlotMap(old.SlotMap, settled) ? old.SlotMap : BuildSlotMap(settled);
         var isNews =
             slotMap != old.SlotMap
             || WasSkipped(view, old)
@@ -274,15 +271,15 @@ internal sealed class RoutingManager(
     /// <summary>A client never becomes a private cache.</summary>
     private static Member LastOwnerOf(MembershipView view) => view.Self.IsClient ? RoutingSnapshot.NoServer : view.Self;
 
-    private static int ReplicaCountOf(IEnumerable<Member> settled, int own) =>
-        settled.Max(member => Math.Max(own, member.Record.ReplicaCount));
+    /// <summary>This node's own setting counts only while it owns slots, or its slot map would differ from the others'.</summary>
+    private static int ReplicaCountOf(List<Member> settled) => settled.Max(static member => member.Record.ReplicaCount);
 
-    private static SlotMap BuildSlotMap(List<Member> settled, int own) =>
-        SlotMap.Build([.. settled.Select(member => new RingNode(member.Name, member.Record.Zone))], ReplicaCountOf(settled, own));
+    private static SlotMap BuildSlotMap(List<Member> settled) =>
+        SlotMap.Build([.. settled.Select(member => new RingNode(member.Name, member.Record.Zone))], ReplicaCountOf(settled));
 
-    private static bool IsSameSlotMap(SlotMap slotMap, List<Member> settled, int own) =>
+    private static bool IsSameSlotMap(SlotMap slotMap, List<Member> settled) =>
         slotMap.Nodes.Length == settled.Count
-        && slotMap.ReplicaCount == ReplicaCountOf(settled, own)
+        && slotMap.ReplicaCount == ReplicaCountOf(settled)
         && settled.All(member => slotMap.IndexOf(member.Name) is >= 0 and var index && slotMap.Nodes[index].Zone == member.Record.Zone);
 
     /// <summary>
@@ -345,7 +342,7 @@ internal sealed class RoutingManager(
         // asked for the other slots when it enters the slot map. After a long partition such members may be half of the cluster, and each
         // read would otherwise ask all of them until then.
         List<Member> waiting = revalidatesAll || old.MissingOwners > 0 ? [] : [.. next.LiveServers.Where(IsWaiting)];
-        var theirMap = waiting.Count == 0 ? slotMap : BuildSlotMap(waiting, replicaCount);
+        var theirMap = waiting.Count == 0 ? slotMap : BuildSlotMap(waiting);
         return new SlotImportState(
             next.OtherServers.Select(member => (member, SlotsAt(member))),
             [.. next.OtherServers.Select(static member => member.Name).Where(IsLoader)]

@@ -130,7 +130,6 @@ public sealed class PauseDetectorTests : IDisposable
             absent,
             new UnresponsiveOwners(absent, new(_cluster.Time), _cluster.Time),
             new SlotMapHistory(new(_cluster.Time)),
-            1,
             new FaultyLogger()
         );
         routingManager.ImportBegins += _ => _doubts++;
