@@ -81,6 +81,22 @@ internal sealed class FailedClaimScenarios : MajorityScenario
         );
     }
 
+    [Test]
+    public void Entry_OfACallerThatWaitsForTheSameSlowVoters_IsNoHolder([Range(4, 6)] int halfSeconds)
+    {
+        FormWarm();
+        Simulation.Network.Loses = static message => Open(message) is VoteRequest;
+        var first = Call(Nodes[0]);
+        Simulation.Run(Second / 10);
+        var second = Call(Nodes[1]);
+        Simulation.Run(halfSeconds * Second / 2);
+        Simulation.Network.Loses = null;
+        Simulation.Run(Second / 2);
+        var wasHeldElsewhere = second is { IsCompletedSuccessfully: true, Result: null };
+
+        Assert.That(!wasHeldElsewhere || first is { IsCompletedSuccessfully: true, Result: not null }, Simulation.Describe);
+    }
+
     /// <summary>The lease says how long a lock outlives its holder. A caller that was never confirmed is no holder.</summary>
     [Test]
     public void Entry_WithALongLease_OutlivesOnlyAConfirmedCallerForLong([Values] bool isConfirmed, [Values(0, 15)] int seconds)

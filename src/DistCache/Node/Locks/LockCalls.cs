@@ -225,11 +225,14 @@ internal sealed class LockCalls(
     private async Task<CacheLock?> MakeSureOfHolderAsync(LockCall call, CancellationToken cancellationToken)
     {
         var startedAt = _time.GetTimestamp();
-        for (var retries = 0; ; retries++)
+        var (doubtedSince, retries) = (startedAt, 0);
+        while (true)
         {
             var result = await _time.Rejoin(locks.Quorum.ProbeAsync(call.Key).WaitAsync(cancellationToken)).ConfigureAwait(false);
             if (locks.Quorum.AreVotersSlow(result, startedAt))
             {
+                // The other caller waits for the same voters, so its entry proves nothing yet.
+                (doubtedSince, retries) = (_time.GetTimestamp(), 0);
                 continue;
             }
 
@@ -238,7 +241,7 @@ internal sealed class LockCalls(
                 return result == Confirmation.Held ? null : throw FailureOf(result);
             }
 
-            if (!locks.Quorum.NeedsMajority || (retries > 0 && _time.GetElapsedTime(startedAt) > MaximumDoubt))
+            if (!locks.Quorum.NeedsMajority || (retries > 0 && _time.GetElapsedTime(doubtedSince) > MaximumDoubt))
             {
                 await ThrowIfReleaseMayWaitAsync(call.Key, cancellationToken).ConfigureAwait(false);
                 if (locks.Quorum.NeedsMajority)
@@ -249,7 +252,7 @@ internal sealed class LockCalls(
                 return null;
             }
 
-            await _time.DelayAsync(DoubtDelays.DelayAfter(retries, context.Random), cancellationToken).ConfigureAwait(false);
+            await _time.DelayAsync(DoubtDelays.DelayAfter(retries++, context.Random), cancellationToken).ConfigureAwait(false);
             if (await AskOnceAsync(call, cancellationToken).ConfigureAwait(false) is { } held)
             {
                 return held;
