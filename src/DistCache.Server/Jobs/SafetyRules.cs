@@ -20,6 +20,7 @@ internal sealed class SafetyRules(ClusterReport report)
         ("unfinished-change", static rules => rules.FindUnfinishedChanges()),
         ("security-differs", static rules => rules.CompareSecurity()),
         ("settings-differ", static rules => rules.CompareSettings()),
+        ("layout-halfway", static rules => rules.FindUnfinishedLayout()),
         ("versions-differ", static rules => rules.CompareReleases()),
         ("few-copies", static rules => rules.CountCopies()),
         ("one-zone", static rules => rules.CompareZones()),
@@ -133,6 +134,32 @@ internal sealed class SafetyRules(ClusterReport report)
 
         static string? LimitOf(MemberReport node) =>
             node is { Member.Role: ClusterRole.Server, LimitBytes: { } limit } ? Sizes.Format(limit) : null;
+    }
+
+    /// <summary>With two copies a majority is all of them, so <c>WriteAck</c> makes no difference yet.</summary>
+    private Finding[] FindUnfinishedLayout()
+    {
+        const string Remedy =
+            "To move to the replicated layout, set Replication.WriteAck to All on all servers and clients, and then raise "
+            + "Replication.ReplicaCount on all servers. To go back, reverse these steps. See docs/concepts.md.";
+        var waitsForAll = _members.ToLookup(static node => SettingOf(node, "Replication.WriteAck") == nameof(WriteAck.All));
+        return report.Copies < 3 || !waitsForAll.Contains(true)
+            ? []
+            :
+            [
+                .. About(
+                    waitsForAll[false].Where(static node => node.Details is not null),
+                    "Replication.WriteAck is not All here, so no replica in the cluster answers reads by itself.",
+                    Remedy,
+                    Finding.Note
+                ),
+                .. About(
+                    _servers.Where(node => NumberOf(node, "Replication.ReplicaCount") < report.Copies - 1),
+                    $"Replication.ReplicaCount is lower here, but each entry has {report.Copies} copies while any server asks for them.",
+                    Remedy,
+                    Finding.Note
+                ),
+            ];
     }
 
     private Finding[] CompareReleases() => Compare("The release", static node => node.Release, "Finish the rolling upgrade.");

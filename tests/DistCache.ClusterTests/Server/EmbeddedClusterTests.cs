@@ -202,6 +202,28 @@ internal sealed class EmbeddedClusterTests : ServerTest
     }
 
     [Test]
+    public async Task Check_HalfwayToTheReplicatedLayout_NamesTheMembersThatAreLeft()
+    {
+        const string All = "--DistCache:Replication:WriteAck=All";
+        const string TwoReplicas = "--DistCache:Replication:ReplicaCount=2";
+        await using var cluster = CreateCluster(4);
+        await Task.WhenAll(
+            cluster.StartAsync(0, null, All, TwoReplicas),
+            cluster.StartAsync(1, null, All, TwoReplicas),
+            cluster.StartAsync(2, null, All),
+            cluster.StartAsync(3, null, "--DistCache:Cluster:Role=Client")
+        );
+        await cluster.WaitUntilAgreedAsync();
+        await RunAsync($"may-stop {Peers} --wait 5m");
+
+        var findings = await CheckAsync(Peers);
+
+        Assert.That(findings, Has.Exactly(2).Contain("layout-halfway"));
+        Assert.That(findings, Has.One.Match("^note layout-halfway node-4: .*WriteAck is not All"));
+        Assert.That(findings, Has.One.Match("^note layout-halfway node-3: .*ReplicaCount is lower"));
+    }
+
+    [Test]
     public async Task Check_AfterProtectedEntriesWereEvicted_HasANoteAndKeepsItsExitCode()
     {
         await using var cluster = CreateCluster(1, "--DistCache:Memory:SizeLimit=16MiB", "--DistCache:Memory:ProtectedPrefixes:0=basket:");
