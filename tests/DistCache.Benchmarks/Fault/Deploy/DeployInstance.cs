@@ -86,6 +86,7 @@ internal sealed class DeployInstance(IServiceProvider services, DeploySetup setu
             .AddConsole(static console => console.LogToStandardErrorThreshold = LogLevel.Trace)
             .AddSimpleConsole(console => (console.SingleLine, console.TimestampFormat) = (true, $"HH:mm:ss.f '{name}' "));
         AddNode(builder, arguments, name, setup.SizeLimitBytes);
+        builder.Services.AddDistCache(options => setup.Layout.Configure(options, setup.Nodes));
         return builder;
     }
 

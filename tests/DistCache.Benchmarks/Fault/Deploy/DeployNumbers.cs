@@ -8,8 +8,6 @@ namespace DistCache.Benchmarks.Fault.Deploy;
 /// </summary>
 internal sealed class DeployNumbers(DeploySetup setup, DeployPlatform platform)
 {
-    private const int Copies = 2;
-
     /// <summary>The platform may notice only after this time that an instance is ready.</summary>
     private static readonly TimeSpan ProbePeriod = TimeSpan.FromSeconds(5);
 
@@ -30,7 +28,7 @@ internal sealed class DeployNumbers(DeploySetup setup, DeployPlatform platform)
         try
         {
             // The survivor of two nodes has no peer for second copies.
-            line += setup is { Event: DeployEvent.Rolling, Nodes: > Copies } ? await numbers.MeasureCrashAsync() : "";
+            line += setup is { Event: DeployEvent.Rolling, Nodes: > 2 } ? await numbers.MeasureCrashAsync() : "";
         }
         finally
         {
@@ -66,7 +64,7 @@ internal sealed class DeployNumbers(DeploySetup setup, DeployPlatform platform)
         await platform.SettleAsync();
         var (seconds, bytes) = (clock.Elapsed.TotalSeconds, platform.RelayedBytes - bytesBefore);
         _calls.AddRange(await platform.AskAllAsync<CallsResult>(new(DeployStep.StopCalls)));
-        var bytesOfCopies = (double)Copies * setup.Keys * (DeployEntries.KeyOf(0).Length + setup.ValueBytes);
+        var bytesOfCopies = (double)setup.Layout.Copies(setup.Nodes) * setup.Keys * (DeployEntries.KeyOf(0).Length + setup.ValueBytes);
         return $"{setup}: {await CheckAsync()}; {Describe(_calls)}; "
             + $"{seconds:F1} s until all copies exist, stops {stops} s, moved {bytes / bytesOfCopies:F2} x all copies";
     }

@@ -15,7 +15,7 @@ internal enum DeployEvent
 /// <summary>The arguments of <see cref="DeployNumbers"/>. Its instances get them too.</summary>
 internal sealed class DeploySetup(Arguments arguments)
 {
-    public static readonly string[] Names = ["event", "nodes", "keys", "bytes", "delay", "grace", "writes", "megabytes"];
+    public static readonly string[] Names = ["event", "nodes", "layout", "keys", "bytes", "delay", "grace", "writes", "megabytes"];
 
     public string[] Words => arguments.Words;
 
@@ -25,6 +25,8 @@ internal sealed class DeploySetup(Arguments arguments)
         : throw new UsageException("event is a list; expected one event.");
 
     public int Nodes { get; } = arguments.Number("nodes", 3, minimum: 2, maximum: 32);
+
+    public Layout Layout { get; } = Layouts.Read(arguments);
 
     public int Keys { get; } = arguments.Number("keys", 1_000_000, minimum: 100);
 
@@ -53,5 +55,6 @@ internal sealed class DeploySetup(Arguments arguments)
     }
 
     public override string ToString() =>
-        $"{Event}, {Nodes} nodes, {Keys:N0} x {ValueBytes:N0} B, {Delay.TotalMilliseconds} ms each way, grace {Grace.TotalSeconds} s";
+        $"{Event}, {Nodes} nodes, {Layout}, {Keys:N0} x {ValueBytes:N0} B, "
+        + $"{Delay.TotalMilliseconds} ms each way, grace {Grace.TotalSeconds} s";
 }

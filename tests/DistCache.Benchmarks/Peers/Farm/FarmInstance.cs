@@ -61,6 +61,7 @@ internal static class FarmInstance
             options.Cluster.Advertise = advertise == listen ? null : advertise;
             (options.Strict, options.Secret) = secret.Length > 0 ? (true, secret) : (false, null);
             Array.ForEach(seeds, options.Cluster.Seeds.Add);
+            Layouts.Read(arguments).Configure(options, seeds.Length);
         });
         if (arguments.Text("set", "") is { Length: > 0 } settings)
         {

@@ -7,6 +7,7 @@ internal static class FarmNumbers
     {
         arguments.AllowOnly(
             "nodes",
+            "layout",
             "callers",
             "load",
             "delay",

@@ -45,6 +45,7 @@ internal sealed record FarmPlan(FarmSetup Setup, TimeSpan WarmUp, FarmCase[] Cas
                 new(nodes, TimeSpan.FromMilliseconds(delayMilliseconds))
                 {
                     IsStrict = arguments.Number("strict", 0, minimum: 0, maximum: 1) == 1,
+                    Layout = Layouts.Read(arguments),
                     Redis = shape,
                     Servers = servers,
                     UsesTieredPgo = arguments.Number("pgo", 0, minimum: 0, maximum: 1) == 1,

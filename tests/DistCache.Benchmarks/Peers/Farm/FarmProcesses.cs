@@ -29,6 +29,7 @@ internal sealed class FarmProcesses(FarmSetup setup) : IAsyncDisposable
         var ports = FreePorts.Take(setup.Nodes);
         var seeds = Array.ConvertAll(ports, port => $"127.0.0.1:{RouteTo(port)}");
         List<string> common = ["peer", "farm-instance", $"seeds={string.Join(',', seeds)}", $"set={setup.Settings}"];
+        common.Add($"layout={setup.Layout}");
         common.Add($"redis={string.Join(',', _servers.Select(server => $"127.0.0.1:{RouteTo(server.ClientPort)}"))}");
         if (setup.IsStrict)
         {

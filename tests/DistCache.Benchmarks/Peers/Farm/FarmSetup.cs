@@ -8,6 +8,8 @@ internal sealed record FarmSetup(int Nodes, TimeSpan Delay = default)
     /// <summary>The nodes have <c>Strict</c> and a secret, and Redis has a certificate, so both sides use TLS.</summary>
     public bool IsStrict { get; init; }
 
+    public Layout Layout { get; init; }
+
     public RedisShape Redis { get; init; }
 
     /// <summary>The server programs that DistCache is compared with, as paths or as names on the PATH.</summary>
@@ -28,8 +30,10 @@ internal sealed record FarmSetup(int Nodes, TimeSpan Delay = default)
             {
                 Load.Uniform => "even",
                 Load.Zipf => "Zipf(0.99)",
+                Load.Busy => "30 % writes",
                 _ => load.ToString().ToLowerInvariant(),
             },
+            Layout == Layout.Replicated ? "replicated" : null,
             IsStrict ? "`Strict`" : null,
             Redis == RedisShape.Cluster ? "Redis Cluster" : null,
             Delay > TimeSpan.Zero ? $"{Delay.TotalMilliseconds} ms delay" : null,

@@ -1,9 +1,8 @@
 namespace DistCache.Benchmarks.Peers.Farm;
 
-/// <summary>What the callers of a healthy instance see while another of three instances is in trouble.</summary>
+/// <summary>What the callers of a healthy instance see while another instance is in trouble.</summary>
 internal static class NeighbourNumbers
 {
-    private const int Nodes = 3;
     private const int Healthy = 0;
     private const int Troubled = 2;
 
@@ -22,7 +21,7 @@ internal static class NeighbourNumbers
 
     public static async Task RunAsync(Arguments arguments)
     {
-        arguments.AllowOnly("trouble", "seconds", "warmup");
+        arguments.AllowOnly("nodes", "layout", "trouble", "seconds", "warmup");
         var (troubles, warmUp) = (arguments.Choices<Trouble>("trouble"), FarmPlan.ReadWarmUp(arguments));
         var time = TimeSpan.FromSeconds(arguments.Number("seconds", 12, minimum: 2, maximum: 600));
         if (OperatingSystem.IsWindows() && troubles.Contains(Trouble.Paused))
@@ -30,7 +29,8 @@ internal static class NeighbourNumbers
             throw new UsageException("Pausing a process needs Linux or macOS. Pass trouble=none,starved.");
         }
 
-        await using var farm = new FarmProcesses(new(Nodes));
+        var nodes = arguments.Number("nodes", 3, minimum: 3, maximum: 32);
+        await using var farm = new FarmProcesses(new(nodes) { Layout = Layouts.Read(arguments) });
         await farm.StartAsync();
         await farm.WarmUpAsync(Load.Uniform, warmUp);
         foreach (var trouble in troubles)

@@ -18,6 +18,9 @@ internal enum Load
 
     /// <summary>A typical cache: one write in a hundred operations, of keys that are drawn by Zipf(0.99).</summary>
     Typical,
+
+    /// <summary>Seven reads to three writes, of keys that are drawn evenly.</summary>
+    Busy,
 }
 
 /// <summary>The calls of one instance in one round, on 50,000 entries of 1 KiB. Both sides run this code.</summary>
@@ -33,7 +36,7 @@ internal sealed class Workload(IDistributedCache cache, Load load)
     };
     private readonly int _writesInHundred = load switch
     {
-        Load.Sessions => 30,
+        Load.Sessions or Load.Busy => 30,
         Load.Typical => 1,
         _ => 10,
     };
