@@ -95,4 +95,7 @@ internal enum PeerFeatures : ulong
     /// The node heeds <see cref="ReadRequest.Ask"/> and <see cref="ReadRequest.WaitsWhile"/>, and waits for others' grants.
     /// </summary>
     Grants = 268_435_456,
+
+    /// <summary>The node answers a <see cref="MissedWritesRequest"/> and a <see cref="SkipUsesRequest"/>.</summary>
+    CatchUps = 536_870_912,
 }

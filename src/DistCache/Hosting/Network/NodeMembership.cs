@@ -98,6 +98,7 @@ internal static class NodeMembership
         | PeerFeatures.RemovalConditions
         | PeerFeatures.CoveringClears
         | PeerFeatures.Grants
+        | PeerFeatures.CatchUps
         | (options.Replication.Timeouts.AllowsRegistrations ? PeerFeatures.Registrations : PeerFeatures.None)
         | (options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
         | (options.Cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)

@@ -31,7 +31,7 @@ internal sealed class PlainWrites(NodeContext context, DataPath data, BlockingWa
             BlockWrite(
                 value.Length > PeerLimits.InlineBytes
                     ? SetCopiedAsync(key.ToArray(), value, expiration)
-                    : SetRemoteAsync(key, value, expiration, credit: null, counted: null, giveUp.Token),
+                    : SetBlockingAsync(key, value, expiration, giveUp.Token),
                 (int)value.Length,
                 giveUp
             );
@@ -55,7 +55,8 @@ internal sealed class PlainWrites(NodeContext context, DataPath data, BlockingWa
         {
             WaitForTurn(key);
             var giveUp = new CancellationTokenSource();
-            BlockWrite(RemoveRemoteAsync(key, counted: null, giveUp.Token), valueLength: 0, giveUp);
+            var removal = _writes.WriteAsync(key, remove: true, _writes.TombstoneTime, ReadOnlySequence<byte>.Empty, giveUp.Token);
+            BlockWrite(AcknowledgedAsync(removal, isRemoval: true, valueLength: 0, counted: null), valueLength: 0, giveUp);
         }
     }
 
@@ -123,9 +124,6 @@ internal sealed class PlainWrites(NodeContext context, DataPath data, BlockingWa
             _ => write == LoneWrite.Stored,
         };
 
-    /// <summary>
-    /// Synchronous callers do not wait for a disk tier: they would block the thread pool, on which the tier frees capacity.
-    /// </summary>
     private ValueTask SetWithCreditAsync(
         ReadOnlySpan<byte> key,
         in ReadOnlySequence<byte> value,
@@ -134,10 +132,11 @@ internal sealed class PlainWrites(NodeContext context, DataPath data, BlockingWa
         CancellationToken token
     )
     {
-        var credit = _writes.Pressure.Claim(key, (int)value.Length);
+        var (credit, now) = (_writes.Pressure.Claim(key, (int)value.Length), Now);
         try
         {
-            return SetRemoteAsync(key, value, expiration, credit, counted, token);
+            var write = _writes.WriteAsync(key, remove: false, expiration.ToRemaining(now, now), value, credit, token);
+            return AcknowledgedAsync(write, isRemoval: false, value.Length, counted, credit);
         }
         catch
         {
@@ -146,23 +145,17 @@ internal sealed class PlainWrites(NodeContext context, DataPath data, BlockingWa
         }
     }
 
-    private ValueTask SetRemoteAsync(
+    /// <summary>Synchronous callers get no back pressure: they would block the thread pool, on which the other writes end.</summary>
+    private ValueTask SetBlockingAsync(
         ReadOnlySpan<byte> key,
         in ReadOnlySequence<byte> value,
         Expiration expiration,
-        CreditClaim? credit,
-        Operation? counted,
         CancellationToken token
     )
     {
         var now = Now;
-        return AcknowledgedAsync(
-            _writes.WriteAsync(key, remove: false, expiration.ToRemaining(now, now), value, credit, token),
-            isRemoval: false,
-            value.Length,
-            counted,
-            credit
-        );
+        var write = _writes.WriteAsync(key, remove: false, expiration.ToRemaining(now, now), value, token);
+        return AcknowledgedAsync(write, isRemoval: false, value.Length, counted: null);
     }
 
     /// <summary>
@@ -175,14 +168,7 @@ internal sealed class PlainWrites(NodeContext context, DataPath data, BlockingWa
         try
         {
             value.CopyTo(rented);
-            await SetRemoteAsync(
-                    key,
-                    new ReadOnlySequence<byte>(rented, 0, (int)value.Length),
-                    expiration,
-                    credit: null,
-                    counted: null,
-                    default
-                )
+            await SetBlockingAsync(key, new ReadOnlySequence<byte>(rented, 0, (int)value.Length), expiration, default)
                 .ConfigureAwait(false);
         }
         finally
@@ -193,7 +179,7 @@ internal sealed class PlainWrites(NodeContext context, DataPath data, BlockingWa
 
     private ValueTask RemoveRemoteAsync(ReadOnlySpan<byte> key, Operation? counted, CancellationToken token) =>
         AcknowledgedAsync(
-            _writes.WriteAsync(key, remove: true, _writes.TombstoneTime, ReadOnlySequence<byte>.Empty, token),
+            _writes.WriteAsync(key, remove: true, _writes.TombstoneTime, ReadOnlySequence<byte>.Empty, credit: null, token),
             isRemoval: true,
             valueLength: 0,
             counted

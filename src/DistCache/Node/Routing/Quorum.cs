@@ -14,6 +14,18 @@ internal static class Quorum
             _ => ((replicaCount + 1) / 2) + 1,
         };
 
+    /// <summary>
+    /// The owners that have each acknowledged write, whichever member made it. During a move to or from <see cref="WriteAck.All"/>, some
+    /// members still wait for a majority.
+    /// </summary>
+    public static int OwnersOfEachWrite(WriteAck own, PeerClient peers, RoutingSnapshot routing)
+    {
+        var isMixed =
+            own == WriteAck.All
+            && routing.Others.Any(member => peers.FeaturesOf(member) is { } features && AckOf(features) == WriteAck.Majority);
+        return Math.Min(CopiesNeeded(isMixed ? WriteAck.Majority : own, routing.SlotMap.ReplicaCount), routing.SlotMap.OwnerCount);
+    }
+
     /// <summary>How a node tells the other members what its writes wait for.</summary>
     public static PeerFeatures FeaturesOf(WriteAck ack) =>
         ack switch

@@ -413,6 +413,15 @@ internal sealed class EntryStore : IDisposable
     public EntryAge? AgeOf(ReadOnlySpan<byte> key) =>
         TryGetMemory(out var state) && state.Hash.Compute(key) is var keyHash ? state.ShardOf(keyHash).AgeOf(keyHash, key) : null;
 
+    /// <summary>Adopts the age that this exact version has on another node, if it was used later there.</summary>
+    public void LowerAge(ReadOnlySpan<byte> key, EntryVersion version, EntryAge age)
+    {
+        if (TryGetMemory(out var state) && state.Hash.Compute(key) is var keyHash)
+        {
+            state.ShardOf(keyHash).LowerAge(keyHash, key, version, age);
+        }
+    }
+
     /// <inheritdoc cref="ProtectionRules.IsUrgent"/>
     public bool IsUrgent(ReadOnlySpan<byte> key, EntryInfo info) => _protection.IsUrgent(key, info);
 

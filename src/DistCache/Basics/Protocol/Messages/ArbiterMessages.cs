@@ -21,6 +21,15 @@ internal sealed record SuspendRequest(NodeIdentity Owner, bool IsRenewal) : Peer
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
+/// <summary>
+/// Says that an owner lacks writes which the sender has. An arbiter grants the owner no lease for a while. The owner itself imports its
+/// slots from the sender. Needs <see cref="PeerFeatures.CatchUps"/>.
+/// </summary>
+internal sealed record MissedWritesRequest(NodeIdentity Owner) : PeerRequest
+{
+    public override PeerChannel Channel => PeerChannel.Data;
+}
+
 /// <summary>Grants or refuses a lease or a suspension.</summary>
 /// <param name="Milliseconds">How long the promise lasts, measured from when the request was sent; 0 for a refusal.</param>
 internal sealed record ArbiterReply(int Milliseconds) : PeerReply

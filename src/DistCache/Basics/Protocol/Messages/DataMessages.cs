@@ -285,6 +285,16 @@ internal sealed record TouchRequest(IReadOnlyList<Renewal> Renewals) : PeerReque
     public override bool MayEndInline => IsUnawaited;
 }
 
+/// <summary>Asks whether an owner can do without the uses that only guide eviction. Needs <see cref="PeerFeatures.CatchUps"/>.</summary>
+internal sealed record SkipUsesRequest : PeerRequest
+{
+    public static readonly SkipUsesRequest Instance = new();
+
+    public override PeerChannel Channel => PeerChannel.Data;
+}
+
+internal sealed record SkipUsesReply(bool IsAllowed) : PeerReply;
+
 /// <summary>Confirms a request that needs no other reply.</summary>
 internal sealed record Ack : PeerReply
 {

@@ -57,6 +57,8 @@ internal sealed class DataPath
 
     public StalledOwners StalledOwners => _leases.Stalled;
 
+    public MissedWrites MissedWrites => _leases.MissedWrites;
+
     public RunningWrites RunningWrites => _writes.Running;
 
     public ReplicaWriteHandler ReplicaWrites => _writes.Handler;
@@ -70,6 +72,8 @@ internal sealed class DataPath
     public UnresponsiveClients UnresponsiveClients => _writes.UnresponsiveClients;
 
     public AccessSync Accesses => _reads.Accesses;
+
+    public UseCatchUp UseCatchUp => _reads.UseCatchUp;
 
     public ReadResponder Responder => _reads.Responder;
 
@@ -97,6 +101,7 @@ internal sealed class DataPath
     {
         Cleaner.Start();
         Accesses.Start();
+        UseCatchUp.Start();
     }
 
     public void FollowMembers()

@@ -26,6 +26,7 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
         router.AddAwaited<ReadRequest>(ReadAsync, guards.SenderIsNotStale);
         router.Add<ReleaseGrantRequest>((_, release) => Release(release));
         router.Add<TouchRequest>((_, touch) => data.Accesses.Handle(touch), guards.SenderIsNotStale);
+        router.Add<SkipUsesRequest>((_, _) => data.UseCatchUp.AllowSkipping());
         router.AddAwaited<WriteRequest>((_, write) => WriteAsync(write), guards.SenderIsNotStale);
         router.AddAwaited<ReplicateRequest>((from, copy) => ReplicateAsync(Sender(from), copy), guards.SenderIsNotStale);
         router.AddAwaited<CreditRequest>((_, credit) => data.Writes.Pressure.HandleAsync(credit));
@@ -47,6 +48,7 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
         router.Add<OwnerLeaseRequest>((from, lease) => data.LeaseStamps.Stamp(Sender(from), lease, data.Arbiter.Grant(from.Name)));
         router.AddAwaited<RevokeRequest>((_, revoke) => data.Revocations.HandleAsync(revoke));
         router.AddAwaited<SuspendRequest>((_, suspend) => data.Arbiter.HandleAsync(suspend));
+        router.Add<MissedWritesRequest>(data.MissedWrites.Handle, guards.SenderIsNotStale);
         router.AddAwaited<LeaseRequest>((from, lease) => GrantAsync(Sender(from), lease));
         router.Add<DropRequest>((from, drop) => data.NearCopies.Handle(Sender(from), drop));
         router.Add<RecallRequest>(data.NearRecall.Handle);

@@ -15,6 +15,8 @@ internal sealed class OwnerLeasing
         Arbiter = new LeaseArbiter(context);
         HedgeDelay = new HedgeDelay(timeouts.Lease);
         Stalled = new StalledOwners(context, agreement, Arbiter, copies.Hints, HedgeDelay);
+        MissedWrites = new MissedWrites(context, copies.Hints, Arbiter);
+        copies.Hints.Missed += MissedWrites.Note;
     }
 
     public ReplicaLeases Replicas { get; }
@@ -24,4 +26,6 @@ internal sealed class OwnerLeasing
     public HedgeDelay HedgeDelay { get; }
 
     public StalledOwners Stalled { get; }
+
+    public MissedWrites MissedWrites { get; }
 }

@@ -10,7 +10,8 @@ internal sealed class ReadPath
     {
         Judge = new ReadJudge(context.Routing, context.Replication);
         var repair = new ReadRepair(context, replicaWrites, copies.Stable);
-        Accesses = new AccessSync(context);
+        UseCatchUp = new UseCatchUp(context);
+        Accesses = new AccessSync(context, new UseDemand(context, UseCatchUp));
         Responder = new ReadResponder(context, Accesses, near.OwnLease, copies.Outdated, near.Directory);
         Coordinator = new ReadCoordinator(
             context,
@@ -26,6 +27,8 @@ internal sealed class ReadPath
     }
 
     public ReadJudge Judge { get; }
+
+    public UseCatchUp UseCatchUp { get; }
 
     public AccessSync Accesses { get; }
 

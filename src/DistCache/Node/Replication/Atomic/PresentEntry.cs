@@ -270,7 +270,7 @@ internal sealed class PresentEntry(
 
         // As in a read that the primary did not answer: enough owners must have answered that each acknowledged write is at one of them.
         var complete = 1 + answered.Count(static answer => answer.Role is SlotRole.Primary or SlotRole.Replica);
-        var copies = Math.Min(Quorum.CopiesNeeded(context.Replication.WriteAck, routing.SlotMap.ReplicaCount), owners.Length);
+        var copies = Quorum.OwnersOfEachWrite(context.Replication.WriteAck, context.PeerClient, routing);
         return position == 0 || complete + copies > owners.Length;
     }
 

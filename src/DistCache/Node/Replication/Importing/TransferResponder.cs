@@ -49,7 +49,8 @@ internal sealed class TransferResponder(NodeContext context, OutdatedCopies outd
             request.SkipsValues ? null : maximumBytes
         )
         {
-            WantsAge = !request.SkipsValues,
+            // With two or more replicas, owners also learn of skipped uses this way: see UseCatchUp.
+            WantsAge = !request.SkipsValues || context.Routing.Current.SlotMap.ReplicaCount > 1,
         };
         var cursor = new ScanCursor(request.Cursor);
         var isEnd = request.Slots.IsEmpty || context.Store.Visit(request.Slots, ref cursor, page);

@@ -36,7 +36,7 @@ internal sealed class LeaseArbiter(NodeContext context)
             // A ping that outlasts the lease says only that this node is starved.
             var age = context.Time.GetElapsedTime(owner.ProbedAt);
             var isPingOverdue = !owner.Probe.IsCompleted && age > _timeouts.Stall / 5 && age < 2 * _timeouts.Stall;
-            if (isPingOverdue || context.Time.GetTimestamp() < owner.SuspendedUntil)
+            if (isPingOverdue || context.Time.GetTimestamp() < Math.Max(owner.SuspendedUntil, owner.WithheldUntil))
             {
                 return ArbiterReply.Refused;
             }
@@ -44,6 +44,15 @@ internal sealed class LeaseArbiter(NodeContext context)
             owner.LeaseEnd = context.Time.After(_timeouts.OwnerLeaseAtArbiter);
             AssertExclusiveLocked(owner);
             return new ArbiterReply((int)_timeouts.OwnerLease.TotalMilliseconds);
+        }
+    }
+
+    /// <summary>Grants no further lease to an owner that has missed writes. Unlike a suspension, this promises writers nothing.</summary>
+    public void Withhold(NodeName from)
+    {
+        lock (_lock)
+        {
+            FindOrAddLocked(from).WithheldUntil = context.Time.After(_timeouts.Suspension);
         }
     }
 
@@ -155,6 +164,8 @@ internal sealed class LeaseArbiter(NodeContext context)
 
         public long SuspendedUntil { get; set; } = long.MinValue;
 
+        public long WithheldUntil { get; set; } = long.MinValue;
+
         /// <summary>Until then, the last unanswered ping justifies a suspension.</summary>
         public long StalledUntil { get; set; } = long.MinValue;
 
@@ -162,6 +173,7 @@ internal sealed class LeaseArbiter(NodeContext context)
 
         public long ProbedAt { get; set; }
 
-        public bool IsOver(long now) => Probe.IsCompleted && now > LeaseEnd && now > SuspendedUntil && now > StalledUntil;
+        public bool IsOver(long now) =>
+            Probe.IsCompleted && now > LeaseEnd && now > SuspendedUntil && now > WithheldUntil && now > StalledUntil;
     }
 }

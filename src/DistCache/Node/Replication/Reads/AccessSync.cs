@@ -15,7 +15,7 @@ namespace DistCache.Replication;
 /// up to a tenth of its window early, and never late. Owners that were away get these uses later: see <see cref="CatchUpAsync"/>.</item>
 /// <item>For eviction: one use of every entry is reported in each of the <see cref="UseRounds"/>. An owner that gets no reads would
 /// otherwise evict precisely the hottest entries. These reports are not retried, since an entry that stays in use is in the next round
-/// too.</item>
+/// too. They are left out while there is no <see cref="UseDemand"/>.</item>
 /// </list>
 /// </summary>
 internal sealed class AccessSync
@@ -54,21 +54,28 @@ internal sealed class AccessSync
     private readonly TimeProvider _time;
     private readonly TimeSpan _timeout;
     private readonly UseRounds _rounds;
+    private readonly UseDemand _demand;
     private List<EntryUse> _gathered = [];
 
-    public AccessSync(NodeContext context)
+    public AccessSync(NodeContext context, UseDemand demand)
     {
         (_routingManager, _store, _peerClient) = (context.Routing, context.Store, context.PeerClient);
         (_tasks, _time, _timeout) = (context.Tasks, context.Time, context.Replication.Timeout);
         _rounds = new UseRounds(context.QuickTimers, SendOnce);
+        _demand = demand;
 
         // Owners get about equally many writes, so this node's turnover tells how soon the other owners would evict.
         _store.Turnover.Advanced += _rounds.Hurry;
+        _store.Turnover.Advanced += demand.Renew;
     }
 
     public void Start() =>
         _tasks
-            .RepeatAsync("SlidingExpirationCatchUp", CatchUpInterval, () => _missedSince.IsEmpty ? Task.CompletedTask : CatchUpAsync())
+            .RepeatAsync("SlidingExpirationCatchUp", CatchUpInterval, () =>
+            {
+                _demand.Renew();
+                return _missedSince.IsEmpty ? Task.CompletedTask : CatchUpAsync();
+            })
             .Forget();
 
     /// <summary>A dead member misses all uses from now on, and has missed the uses just before it was declared dead.</summary>
@@ -93,7 +100,7 @@ internal sealed class AccessSync
                 Gather(key, before, now);
             }
         }
-        else if (!goesOn && HasOtherHolders(key) && _rounds.TryEnter(key))
+        else if (!goesOn && _demand.NoteUse() && HasOtherHolders(key) && _rounds.TryEnter(key))
         {
             _rounds.Enqueue(key, before.Version, now);
         }
@@ -113,8 +120,8 @@ internal sealed class AccessSync
         }
         else if (_rounds.TryEnter(key))
         {
-            Renew(key, before.Version, now);
-            if (HasOtherHolders(key))
+            // Owners can later fetch only those uses that a store has recorded.
+            if ((!Renew(key, before.Version, now) || _demand.NoteUse()) && HasOtherHolders(key))
             {
                 _rounds.Enqueue(key, before.Version, now);
             }
@@ -168,12 +175,15 @@ internal sealed class AccessSync
         && (routing.SlotMap.OwnerCount > 1 || routing.HasTemporaryReplicas || routing.SlotMap.Owners(Slot.Of(key))[0] != routing.SelfIndex);
 
     /// <summary>Applies a use to this node's own entry, if it has one. The journal gets only uses that matter for expiration.</summary>
-    private void Renew(ReadOnlySpan<byte> key, EntryVersion version, long at)
+    private bool Renew(ReadOnlySpan<byte> key, EntryVersion version, long at)
     {
-        if (_store.Renew(key, version, at, out var before) && MovesExpiration(before, at))
+        var isHeld = _store.Renew(key, version, at, out var before);
+        if (isHeld && MovesExpiration(before, at))
         {
             _store.Journal?.Used(key, version, at);
         }
+
+        return isHeld;
     }
 
     private void Gather(ReadOnlySpan<byte> key, in EntryInfo before, long now)

@@ -426,8 +426,7 @@ internal sealed class QuorumRead(
     /// slow.
     /// </remarks>
     private bool HasMetEveryAcknowledgedWrite =>
-        _heard.Count + Math.Min(Quorum.CopiesNeeded(context.Replication.WriteAck, routing.SlotMap.ReplicaCount), routing.SlotMap.OwnerCount)
-        > routing.SlotMap.OwnerCount;
+        _heard.Count + Quorum.OwnersOfEachWrite(context.Replication.WriteAck, context.PeerClient, routing) > routing.SlotMap.OwnerCount;
 
     /// <summary>
     /// Asks all live members, because no owner in the slot map has answered. A member may have the entry because it owns the slot under

@@ -36,6 +36,9 @@ internal sealed class HintedHandoff(NodeContext context, SlotSync sync, LaggingM
     /// <summary>For each owner, the highest version clock among the copies that it lacks and that have no hint.</summary>
     private Dictionary<NodeName, ulong> _forgotten = [];
 
+    /// <summary>Raised for each copy that an owner has missed. The second argument is false if there was no room for the hint.</summary>
+    public event Action<Member, bool>? Missed;
+
     /// <summary>No owner is known to lack a copy. A hint counts until its replay has succeeded.</summary>
     public bool AreNone
     {
@@ -60,12 +63,14 @@ internal sealed class HintedHandoff(NodeContext context, SlotSync sync, LaggingM
     public void AddHint(Member owner, KeyVersion entry)
     {
         bool isNew;
+        bool isKept;
         List<KeyVersion>? hints;
         lock (_lock)
         {
             isNew = !_hints.TryGetValue(owner.Name, out hints);
             hints ??= _hints[owner.Name] = [];
-            if (hints.Count < MaximumHints)
+            isKept = hints.Count < MaximumHints;
+            if (isKept)
             {
                 hints.Add(entry);
             }
@@ -76,6 +81,7 @@ internal sealed class HintedHandoff(NodeContext context, SlotSync sync, LaggingM
             }
         }
 
+        Missed?.Invoke(owner, isKept);
         if (isNew)
         {
             // Each owner has a task of its own, so that an unresponsive one does not delay the others. No timer runs while there are no

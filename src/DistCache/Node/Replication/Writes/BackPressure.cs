@@ -29,7 +29,7 @@ internal sealed class BackPressure(NodeContext context, StalledOwners stalled)
     public const long MaximumWaitingBytes = 2L * PeerLimits.MaximumValueBytes;
 
     /// <summary>About what the tasks and the timer of a waiting write take on the heap.</summary>
-    private const int WaiterBytes = 2 << 10;
+    public const int WaiterBytes = 2 << 10;
 
     /// <summary>Rounded up to its chunk or page, an entry takes up to this many times its bytes.</summary>
     private const int WorstRounding = 2;
@@ -53,6 +53,8 @@ internal sealed class BackPressure(NodeContext context, StalledOwners stalled)
 
     /// <summary>The writes that wait for credit or for a cancelled atomic operation, and those behind them.</summary>
     public WriteOrder Order { get; } = new();
+
+    public WriteWindow Window { get; } = new(context);
 
     /// <summary>Enough writes wait to keep the disks busy. A caller with many values should not begin more of them at once.</summary>
     public bool IsCrowded => Volatile.Read(ref _waitingBytes) > MaximumWaitingBytes / 8;
@@ -175,6 +177,7 @@ internal sealed class BackPressure(NodeContext context, StalledOwners stalled)
     public void Close()
     {
         _isClosed = true;
+        Window.Close();
         lock (_lock)
         {
             foreach (var (_, ownerCredit) in _credits.OrderBy(static known => known.Key.Origin))

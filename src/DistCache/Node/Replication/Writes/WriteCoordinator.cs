@@ -49,22 +49,25 @@ internal sealed class WriteCoordinator(
     /// <inheritdoc cref="BackPressure.Order"/>
     public WriteOrder Order { get; } = pressure.Order;
 
-    /// <summary>Makes writes wait for the disk tiers of their owners.</summary>
+    /// <summary>Slows writes down to the speed of their owners.</summary>
     public BackPressure Pressure => pressure;
 
     /// <summary>How long a tombstone is kept.</summary>
     public RemainingTime TombstoneTime => _routingManager.Current.TombstoneTime(_options);
 
-    /// <summary>Writes an entry for a caller on this node. If the caller cancels, the write may still succeed.</summary>
+    /// <summary>
+    /// Writes an entry for a caller on this node, without waiting for the <see cref="BackPressure"/>. If the caller cancels, the write may
+    /// still succeed.
+    /// </summary>
     public ValueTask<WriteReply> WriteAsync(
         ReadOnlySpan<byte> key,
         bool remove,
         RemainingTime remaining,
         in ReadOnlySequence<byte> value,
         CancellationToken cancellationToken
-    ) => WriteAsync(key, remove, remaining, value, credit: null, cancellationToken);
+    ) => WriteAsync(key, remove, remaining, value, credit: null, window: null, cancellationToken);
 
-    /// <summary>Writes an entry when its claim has credit, or has waited long enough.</summary>
+    /// <summary>Writes an entry when it fits into the window, and its claim has credit or has waited long enough.</summary>
     public ValueTask<WriteReply> WriteAsync(
         ReadOnlySpan<byte> key,
         bool remove,
@@ -72,13 +75,11 @@ internal sealed class WriteCoordinator(
         in ReadOnlySequence<byte> value,
         CreditClaim? credit,
         CancellationToken cancellationToken
-    ) =>
-        credit?.HasCredit ?? !Order.MustWait(key)
-            ? WriteNowAsync(key, remove, remaining, value, cancellationToken)
-            : new(
-                WriteInTurnAsync(key.ToArray(), remove, remaining, new(value.ToArray()), credit, cancellationToken)
-                    .WaitAsync(cancellationToken)
-            );
+    )
+    {
+        var window = pressure.Window.Covers(value.Length) ? pressure.Window.EnterAsync((int)value.Length) : null;
+        return WriteAsync(key, remove, remaining, value, credit, window, cancellationToken);
+    }
 
     /// <summary>Shortens a lifetime by the time since a timestamp, so that a write that has waited does not expire late.</summary>
     public RemainingTime LeftOf(RemainingTime remaining, long calledAt)
@@ -87,25 +88,58 @@ internal sealed class WriteCoordinator(
         return remaining.ToExpiration(now - (long)_time.GetElapsedTime(calledAt).TotalMilliseconds).ToRemaining(now, now);
     }
 
+    private ValueTask<WriteReply> WriteAsync(
+        ReadOnlySpan<byte> key,
+        bool remove,
+        RemainingTime remaining,
+        in ReadOnlySequence<byte> value,
+        CreditClaim? credit,
+        Task? window,
+        CancellationToken cancellationToken
+    ) =>
+        window is not { IsCompleted: false } && (credit?.HasCredit ?? !Order.MustWait(key))
+            ? WriteNowAsync(key, remove, remaining, value, isInWindow: window is not null, cancellationToken)
+            : new(
+                WriteInTurnAsync(key.ToArray(), remove, remaining, new(value.ToArray()), credit, window, cancellationToken)
+                    .WaitAsync(cancellationToken)
+            );
+
     private Task<WriteReply> WriteInTurnAsync(
         byte[] key,
         bool remove,
         RemainingTime remaining,
         ReadOnlySequence<byte> value,
         CreditClaim? credit,
+        Task? window,
         CancellationToken cancellationToken
     )
     {
         var calledAt = _time.GetTimestamp();
+        if (window is not null)
+        {
+            Order.HoldUntil(key, window);
+        }
+
         var write = credit is null
             ? Order.BeginInTurnAsync(key, Begin)
             : pressure.BeginWithCreditAsync(credit, key, (int)value.Length, Begin, cancellationToken);
         return InFlight.TrackQueuedAsync(key, write);
 
-        Task<WriteReply> Begin() =>
-            cancellationToken.IsCancellationRequested
-                ? Task.FromCanceled<WriteReply>(cancellationToken)
-                : WriteNowAsync(key, remove, remove ? remaining : LeftOf(remaining, calledAt), value, cancellationToken).AsTask();
+        Task<WriteReply> Begin()
+        {
+            if (!cancellationToken.IsCancellationRequested)
+            {
+                var left = remove ? remaining : LeftOf(remaining, calledAt);
+                return WriteNowAsync(key, remove, left, value, isInWindow: window is not null, cancellationToken).AsTask();
+            }
+
+            if (window is not null)
+            {
+                pressure.Window.Leave();
+            }
+
+            return Task.FromCanceled<WriteReply>(cancellationToken);
+        }
     }
 
     private ValueTask<WriteReply> WriteNowAsync(
@@ -113,6 +147,7 @@ internal sealed class WriteCoordinator(
         bool remove,
         RemainingTime remaining,
         in ReadOnlySequence<byte> value,
+        bool isInWindow,
         CancellationToken cancellationToken
     )
     {
@@ -122,7 +157,7 @@ internal sealed class WriteCoordinator(
         if (runningWrites.IsClosed)
         {
             // No copy is made, and so none is needed.
-            runningWrites.End();
+            EndRunning(isInWindow, startedAt, isAcknowledged: false);
             return new(new WriteReply(WriteOutcome.Unavailable, routing.SlotMap.Hash, NeededCopies: 0, Copies: 0));
         }
 
@@ -138,7 +173,12 @@ internal sealed class WriteCoordinator(
             : new EntryRecord(key.ToArray(), version, remaining, flags, isLarge && value.IsSingleSegment ? value.First : value.ToArray());
         var needed = Math.Min(Quorum.CopiesNeeded(_options.WriteAck, routing.SlotMap.ReplicaCount), owners.Length);
         var nearCopy = isDirect ? nearCopies.BeginWrite(key, owners[0], routing, startedAt) : null;
-        var write = new PendingWrite(this, entry, routing, needed, nearCopy, cancellationToken) { StartedAt = startedAt, Rented = rented };
+        var write = new PendingWrite(this, entry, routing, needed, nearCopy, cancellationToken)
+        {
+            StartedAt = startedAt,
+            Rented = rented,
+            IsInWindow = isInWindow,
+        };
 
         // If this node is an owner, it stores the entry before the others do.
         if (isDirect && owners.Contains((ushort)routing.SelfIndex) && replicaWrites.Apply(entry, out var held) != ApplyOutcome.Applied)
@@ -186,7 +226,7 @@ internal sealed class WriteCoordinator(
         }
 
         ValueBufferPool.Return(write.Rented);
-        runningWrites.End();
+        EndRunning(write.IsInWindow, write.StartedAt, isAcknowledged: true);
         return null;
     }
 
@@ -239,8 +279,18 @@ internal sealed class WriteCoordinator(
             // Do this before the caller continues: the caller may read this key, or block until no write is in progress.
             InFlight.End(key.Span, end);
             ReportWritten(key.Span, isAcknowledged);
-            runningWrites.End();
+            EndRunning(write.IsInWindow, write.StartedAt, isAcknowledged);
         }
+    }
+
+    private void EndRunning(bool isInWindow, long startedAt, bool isAcknowledged)
+    {
+        if (isInWindow)
+        {
+            pressure.Window.End(startedAt, isAcknowledged);
+        }
+
+        runningWrites.End();
     }
 
     /// <summary>

@@ -8,7 +8,7 @@ namespace DistCache.Replication;
 /// Orders the writes of this node's callers after a cancelled atomic operation. An operation gets its version only when the leader applies
 /// it, so an operation that is still in flight would overwrite a later write. The next writes of the key therefore wait until the operation
 /// is answered or is past its deadline, and then begin in the order of their calls. They wait in the same way behind a write that waits for
-/// a disk tier: see <see cref="BackPressure"/>.
+/// a disk tier or for the <see cref="WriteWindow"/>: see <see cref="BackPressure"/>.
 /// </summary>
 internal sealed class WriteOrder
 {

@@ -173,6 +173,22 @@ internal sealed class Shard
         }
     }
 
+    public void LowerAge(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion version, EntryAge age)
+    {
+        using (Lock.Change())
+        {
+            Store.SettleUses();
+            if (
+                Store.Find(keyHash, key) is var handle and not 0
+                && _memory.Header(handle) is { Shape.IsTombstone: false } header
+                && header.Version == version
+            )
+            {
+                Store.Ages.Lower(handle, keyHash, age);
+            }
+        }
+    }
+
     public bool Forget(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion? version)
     {
         using (Lock.Change())

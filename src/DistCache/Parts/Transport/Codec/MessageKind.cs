@@ -38,6 +38,8 @@ internal enum MessageKind : uint
     Credit = 106,
     CreditReply = 107,
     ReleaseGrant = 156,
+    SkipUses = 160,
+    SkipUsesReply = 161,
 
     // MembershipFormats
     Probe = 32,
@@ -92,6 +94,7 @@ internal enum MessageKind : uint
     // ArbiterFormats
     Revoke = 94,
     RevokeReply = 95,
+    MissedWrites = 158,
     OwnerLease = 108,
     ArbiterReply = 109,
     Suspend = 110,

@@ -103,7 +103,7 @@ public sealed class AccessSyncTests
         var reader = cluster.Nodes[0];
         var info = new EntryInfo(new EntryVersion(1, 1), Expiration.None, 0, EntryFlags.None);
         var (engine, tasks) = (reader.Engine, new BackgroundTasks(cluster.Time, NullLogger.Instance));
-        var accesses = new AccessSync(engine.Context with { Tasks = tasks });
+        var accesses = new AccessSync(engine.Context with { Tasks = tasks }, new UseDemand(engine.Context, engine.Data.UseCatchUp));
         var key = new byte[keyBytes];
         for (var i = 0; i < 2 * UseRounds.MaximumRoundUses; i++)
         {

@@ -58,6 +58,7 @@ internal sealed class MessageKindTests
                 (146, 143),
                 (150, 65),
                 (156, 23),
+                (158, 23),
             ])
         );
 }

@@ -149,6 +149,8 @@ internal static class SampleMessages
         yield return new CreditRequest(70_000, ulong.MaxValue, [1, 2]);
         yield return new SuspendRequest(Identity, IsRenewal: false);
         yield return new SuspendRequest(Identity, IsRenewal: true);
+        yield return new MissedWritesRequest(Identity);
+        yield return SkipUsesRequest.Instance;
         yield return new FinishWritesRequest("source", ["key", "schlüssel"]);
         var patch = new ValuePatch(Version, [new Splice(7, 3, "new"u8.ToArray()), new Splice(300, 20, default)]);
         var change = new CompareAndSetRequest(Entry.Key, AtomicCondition.Version, Version, false, false, Entry.Remaining, default, Table);
@@ -318,6 +320,7 @@ internal static class SampleMessages
         yield return new ArbiterReply(125) { Stamp = ulong.MaxValue };
         yield return new LeaseReply(1, 2, 3, 166) { RegisteredMilliseconds = 120_000 };
         yield return new RevokeReply(int.MaxValue);
+        yield return new SkipUsesReply(IsAllowed: true);
         yield return new LastNumbersReply(Identity, 1, 2) { OwnsNoEntries = true };
     }
 

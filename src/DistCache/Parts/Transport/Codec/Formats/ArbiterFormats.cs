@@ -27,6 +27,12 @@ internal static class ArbiterFormats
             write: (ref writer, request) => writer.Write(request.Owner).Flag(request.IsRenewal),
             read: (ref reader) => new(Owner: reader.ReadIdentity(), IsRenewal: reader.ReadFlag())
         ),
+        MessageFormat.Request<MissedWritesRequest>(
+            MessageKind.MissedWrites,
+            answeredBy: MessageKind.Ack,
+            write: (ref writer, request) => writer.Write(request.Owner),
+            read: (ref reader) => new(Owner: reader.ReadIdentity())
+        ),
         MessageFormat.Reply<ArbiterReply>(
             MessageKind.ArbiterReply,
             write: (ref writer, reply) =>

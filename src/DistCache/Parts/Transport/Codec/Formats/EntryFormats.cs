@@ -192,6 +192,17 @@ internal static class EntryFormats
             write: (ref writer, request) => writer.List(request.Renewals, WriteRenewal),
             read: (ref reader) => new(Renewals: reader.ReadList(ReadRenewal))
         ),
+        MessageFormat.Request<SkipUsesRequest>(
+            MessageKind.SkipUses,
+            answeredBy: MessageKind.SkipUsesReply,
+            write: (ref _, _) => { },
+            read: (ref _) => SkipUsesRequest.Instance
+        ),
+        MessageFormat.Reply<SkipUsesReply>(
+            MessageKind.SkipUsesReply,
+            write: (ref writer, reply) => writer.Write(reply.IsAllowed),
+            read: (ref reader) => new(IsAllowed: reader.ReadBoolean())
+        ),
         MessageFormat.Request<CreditRequest>(
             MessageKind.Credit,
             answeredBy: MessageKind.CreditReply,

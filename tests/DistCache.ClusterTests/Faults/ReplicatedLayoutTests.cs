@@ -1,0 +1,69 @@
+namespace DistCache.ClusterTests;
+
+/// <summary>Processes that each hold every entry, or nearly so.</summary>
+[Platform(Unix)]
+[Category("Processes")]
+[NonParallelizable]
+internal sealed class ReplicatedLayoutTests : ClusterTest
+{
+    private const int Keys = 1_000;
+
+    [Test]
+    public async Task Writes_WhileNodesArePausedAndKilled_AreAllOnTheLastNode()
+    {
+        var cluster = await StartAsync(servers: 5, replicas: 4);
+        var entries = await FillAsync(cluster, Keys, "entry");
+
+        // The first pause is too short for the node to be declared dead, and the second lasts until it is.
+        cluster[4].Pause();
+        await RewriteAsync("during a short pause", writers: 4);
+        cluster[4].Continue();
+        await AssertHoldsAsync(cluster, entries);
+
+        cluster[3].Pause();
+        await cluster.WaitUntilAsync("the paused node owns no slots", async () =>
+            (await cluster[0].ViewAsync()).Find(Cluster.NameOf(3)) is null or { Share: 0 }
+        );
+        await RewriteAsync("during a long pause", writers: 3);
+        cluster[3].Continue();
+        await cluster.WaitUntilAgreedAsync();
+        await AssertHoldsAsync(cluster, entries);
+
+        await RewriteAsync("just before four crashes", writers: 3);
+        await Task.WhenAll(cluster[0].KillAsync(), cluster[1].KillAsync(), cluster[2].KillAsync(), cluster[4].KillAsync());
+        await cluster.WaitUntilAgreedAsync();
+        await AssertHoldsAsync(cluster, entries);
+
+        Task RewriteAsync(string value, int writers) =>
+            ForEachAsync(entries.Keys, (key, i) => cluster[i % writers].SetAsync(key, entries[key] = $"{i} {value}"));
+    }
+
+    [Test]
+    public async Task Burst_IntoTenColdNodes_IsSlowedDownAndFailsNoWrite()
+    {
+        var cluster = await StartAsync(servers: 10, replicas: 7);
+        string[] keys = [.. Enumerable.Range(0, 20 * Keys).Select(static number => $"burst:{number}")];
+
+        await cluster[0].SetPatternAsync(keys, valueBytes: 1_024);
+
+        foreach (var some in keys.Chunk(100))
+        {
+            Assert.That(await cluster[1].FindWithoutPatternAsync(some, valueBytes: 1_024), Is.Empty);
+        }
+    }
+
+    private async Task<Cluster> StartAsync(int servers, int replicas)
+    {
+        var cluster = NewCluster(
+            servers,
+            NodeHost.ConsoleRole,
+            "--DistCache:Strict=true",
+            $"--DistCache:Secret={DistCacheSecrets.Create()}",
+            "--DistCache:Memory:SizeLimit=128MiB",
+            $"--DistCache:Replication:ReplicaCount={replicas}",
+            "--DistCache:Replication:WriteAck=All"
+        );
+        await cluster.StartAllAsync();
+        return cluster;
+    }
+}

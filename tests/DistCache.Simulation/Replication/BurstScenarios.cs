@@ -1,0 +1,125 @@
+using DistCache.Protocol;
+using DistCache.Replication;
+using static DistCache.Simulation.Replication.CacheCluster;
+
+namespace DistCache.Simulation.Replication;
+
+/// <summary>A caller begins many more writes at once than the <see cref="WriteWindow"/> admits.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+public sealed class BurstScenarios : IDisposable
+{
+    private const int Burst = 20 * WriteWindow.SmallestSize;
+
+    private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
+
+    private CacheCluster _cluster = null!;
+
+    private CacheProcess Writer => CacheOf(_cluster.Nodes[^1]);
+
+    public void Dispose() => _cluster.Dispose();
+
+    [Test]
+    public void Burst_ThatTakesManyTimeouts_FailsNoWrite()
+    {
+        Start();
+        _cluster.Members.Network.BytesPerSecond = 500_000;
+
+        var writes = BeginBurst(valueBytes: 2_000);
+
+        Assert.That(Await(writes), Is.GreaterThan(2 * _cluster.Options.Timeout));
+        Assert.That(writes.Select(static write => write.Result), Is.All.True);
+        Assert.That(CountHeld(_cluster.Nodes[0]), Is.EqualTo(Burst));
+    }
+
+    [Test]
+    public void Burst_WithOneReplica_IsSentAtOnce()
+    {
+        _cluster = new CacheCluster(2).Form();
+        var copies = 0;
+        _cluster.Members.Network.Sent = (_, message) => copies += message is StampedRequest { Request: ReplicateRequest } ? 1 : 0;
+
+        BeginBurst();
+
+        Assert.That(copies, Is.EqualTo(Burst));
+    }
+
+    [Test]
+    public void Calls_ForAKeyWhoseWriteWaits_KeepTheirOrder([Values(4, CacheProcess.MaximumValueBytes)] int bytesOfLast)
+    {
+        Start();
+
+        // As on a real connection, no message overtakes another.
+        _cluster.Members.Network.Default = new(Second / 1_000, Second / 1_000);
+        Task[] calls =
+        [
+            .. BeginBurst(),
+            Writer.WriteAsync("key", 1),
+            Writer.WriteAsync("key", null),
+            Writer.WriteAsync("key", 2, valueBytes: bytesOfLast),
+        ];
+
+        Await(calls);
+
+        Assert.That(_cluster.Nodes.Select(static node => CacheOf(node).Held("key")?.Value), Is.All.EqualTo(2));
+    }
+
+    [Test]
+    public void Writes_ThatAreCancelledWhileTheyWait_AreNotMadeAndFreeTheWindow()
+    {
+        Start();
+        using var cancellation = new CancellationTokenSource();
+        var burst = BeginBurst();
+        Task[] cancelled =
+        [
+            .. Enumerable
+                .Range(0, 4 * Burst)
+                .Select(_ => Writer.Caches.Distributed.SetAsync("key", [1, 0, 0, 0], new(), cancellation.Token)),
+        ];
+
+        cancellation.Cancel();
+
+        Await([.. burst, .. cancelled, .. BeginBurst()]);
+        Assert.That(cancelled.Select(static write => write.IsCanceled), Is.All.True);
+        Assert.That(Writer.Held("key"), Is.Null);
+    }
+
+    [Test]
+    public void Node_ThatStopsDuringABurst_FinishesItsWrites()
+    {
+        Start();
+        _cluster.Members.Network.Default = new(Second / 100, Second / 50);
+        var writes = BeginBurst();
+
+        _cluster.Nodes[^1].Leave();
+
+        _cluster.Simulation.RunUntil(() => !_cluster.Nodes[^1].IsRunning, 30 * Second, "the node ends");
+        Assert.That(writes.Select(static write => write is { IsCompletedSuccessfully: true, Result: true }), Is.All.True);
+        Assert.That(CountHeld(_cluster.Nodes[0]), Is.EqualTo(Burst));
+    }
+
+    [Test]
+    public void Burst_WhileNoOwnerTakesWrites_FailsWithinAFewTimeouts()
+    {
+        Start(clients: 1);
+        _cluster.Members.Network.Loses = static message => message is StampedRequest { Request: ReplicateRequest or WriteRequest };
+
+        var writes = BeginBurst();
+
+        Assert.That(Await(writes), Is.LessThan(6 * _cluster.Options.Timeout));
+        Assert.That(writes.Select(static write => write.Result), Is.All.False);
+    }
+
+    private static int CountHeld(SimulatedNode node) => Enumerable.Range(0, Burst).Count(i => CacheOf(node).Held($"burst{i}")?.Value == i);
+
+    private void Start(int clients = 0) =>
+        _cluster = new CacheCluster(4, options: new ReplicatedLayout(4, 3).Options, clients: clients).Form();
+
+    private Task<bool>[] BeginBurst(int valueBytes = sizeof(int)) =>
+        [.. Enumerable.Range(0, Burst).Select(i => Writer.WriteAsync($"burst{i}", i, valueBytes: valueBytes))];
+
+    private TimeSpan Await(Task[] calls)
+    {
+        var all = Task.WhenAll(calls);
+        return _cluster.Simulation.RunUntil(() => all.IsCompleted, 60 * Second, "the calls end");
+    }
+}
