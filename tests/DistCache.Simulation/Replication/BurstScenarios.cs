@@ -32,6 +32,21 @@ public sealed class BurstScenarios : IDisposable
     }
 
     [Test]
+    public void Burst_ThatNeedsOnlyAMajority_DoesNotWaitForASlowReplica()
+    {
+        _cluster = new CacheCluster(3, options: new() { ReplicaCount = 2 }).Form();
+        var tag = Enumerable
+            .Range(0, 100)
+            .Select(static i => $"{{{i}}}")
+            .First(key => _cluster.OwnersOf(key, _cluster.Nodes[0])[0] == _cluster.Nodes[0]);
+        _cluster.Members.Network[_cluster.Nodes[^1].Address, _cluster.Nodes[1].Address] = new(0.15 * Second, 0.15 * Second);
+
+        Task[] writes = [.. Enumerable.Range(0, Burst).Select(i => Writer.WriteAsync(tag + i, i))];
+
+        Assert.That(Await(writes), Is.LessThan(0.15 * Second));
+    }
+
+    [Test]
     public void Burst_WithOneReplica_IsSentAtOnce()
     {
         _cluster = new CacheCluster(2).Form();

@@ -70,6 +70,20 @@ public sealed class MissedWriteScenarios : IDisposable
     }
 
     [Test]
+    public void Primary_BehindOneCutLink_AnswersAnAtomicOperationThatStoresNothing()
+    {
+        Start();
+        var key = Array.Find(Keys, key => _cluster.OwnersOf(key, Writer)[0] == Absent)!;
+        _cluster.Members.Cut([Writer], [Absent]);
+        Assert.That(Await([CacheOf(Writer).WriteAsync(key, 2)]), Is.All.True);
+        _cluster.Simulation.Run(3 * Second);
+
+        var add = CacheOf(_cluster.Nodes[2]).Caches.Items.TrySetAsync(key, new byte[4], CacheVersion.None).AsTask();
+
+        Assert.That(Await([add]), Is.All.Null);
+    }
+
+    [Test]
     public void Writer_ThatIsCutOffFromAll_TakesNoLeaseAway()
     {
         Start();

@@ -117,6 +117,7 @@ internal sealed class PresentEntry(
 
         // A rejected attempt must not stay here, because its version can win. Other members may have the entry that it lost against.
         return answered.Count == needed.Count
+            || (_lacksLease && _ahead.Count == 0 && IsMajorityEnough(1 + answered.Count, routing))
             || (
                 _firstStored is not null
                 && !_lacksLease
@@ -273,6 +274,15 @@ internal sealed class PresentEntry(
         var copies = Quorum.OwnersOfEachWrite(context.Replication.WriteAck, context.PeerClient, routing);
         return position == 0 || complete + copies > owners.Length;
     }
+
+    /// <summary>
+    /// One broken link can keep this node without its lease for long: see <see cref="MissedWrites"/>. If writes wait for all owners that
+    /// they reach, the replica behind that link need not answer.
+    /// </summary>
+    private bool IsMajorityEnough(int owners, RoutingSnapshot routing) =>
+        2 * owners > routing.SlotMap.OwnerCount
+        && routing.SlotMap.OwnerCount > 2
+        && Quorum.OwnersOfEachWrite(context.Replication.WriteAck, context.PeerClient, routing) == routing.SlotMap.OwnerCount;
 
     private IEnumerable<Member> LiveReplicas(RoutingSnapshot routing) =>
         routing.SlotMap.Owners(Slot)[1..].ToArray().Select(owner => routing[owner]).Where(static owner => owner.State == MemberState.Alive);

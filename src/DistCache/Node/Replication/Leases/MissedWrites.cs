@@ -67,6 +67,7 @@ internal sealed class MissedWrites(NodeContext context, HintedHandoff hints, Lea
     private async Task FollowAsync(NodeIdentity identity)
     {
         var answersSince = _time.GetTimestamp();
+        var nextImportAt = answersSince;
         while (context.Routing.Current is var routing && FindLagging(identity, routing) is { } owner)
         {
             var pause = Task.Delay(_timeouts.Suspension / RequestsPerSuspension, _time, context.Tasks.Stopping);
@@ -77,11 +78,12 @@ internal sealed class MissedWrites(NodeContext context, HintedHandoff hints, Lea
             if (_time.GetElapsedTime(answersSince) < _timeouts.MaximumInFlightTime)
             {
                 WithholdLease(owner, routing);
-                await (isUsable ? RequestImportAsync(owner) : Task.CompletedTask).ConfigureAwait(false);
             }
-            else
+
+            // Each request starts the import again, so the last one gets time to end.
+            if (isUsable && _time.GetTimestamp() >= nextImportAt && await TryRequestImportAsync(owner).ConfigureAwait(false))
             {
-                TakeNeedForImport(identity);
+                nextImportAt = _time.After(_timeouts.MaximumInFlightTime / 2);
             }
 
             await pause.ConfigureAwait(false);
@@ -129,18 +131,23 @@ internal sealed class MissedWrites(NodeContext context, HintedHandoff hints, Lea
         }
     }
 
-    private async Task RequestImportAsync(Member owner)
+    private async Task<bool> TryRequestImportAsync(Member owner)
     {
         var request = new MissedWritesRequest(owner.Record.Identity);
+        if (!TakeNeedForImport(request.Owner) || !Understands(owner))
+        {
+            return false;
+        }
+
         if (
-            TakeNeedForImport(request.Owner)
-            && Understands(owner)
-            && await _peerClient.SendAsync(owner.Address, request, _timeouts.ReplicaReply, CancellationToken.None).ConfigureAwait(false)
-                is not Ack
+            await _peerClient.SendAsync(owner.Address, request, _timeouts.ReplicaReply, CancellationToken.None).ConfigureAwait(false) is Ack
         )
         {
-            Note(owner, hasHint: false);
+            return true;
         }
+
+        Note(owner, hasHint: false);
+        return false;
     }
 
     private bool TakeNeedForImport(NodeIdentity identity)

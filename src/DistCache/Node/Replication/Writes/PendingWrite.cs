@@ -48,9 +48,6 @@ internal sealed class PendingWrite(
     /// <summary>The pooled array with the entry's bytes; empty if they are elsewhere.</summary>
     public required byte[] Rented { get; init; }
 
-    /// <summary>The write counts in the <see cref="WriteWindow"/>.</summary>
-    public bool IsInWindow { get; init; }
-
     /// <summary>The primary and its fault, if it did not answer.</summary>
     public (Member Primary, PeerFault Fault)? Lost { get; private set; }
 

@@ -98,7 +98,7 @@ internal sealed class WriteCoordinator(
         CancellationToken cancellationToken
     ) =>
         window is not { IsCompleted: false } && (credit?.HasCredit ?? !Order.MustWait(key))
-            ? WriteNowAsync(key, remove, remaining, value, isInWindow: window is not null, cancellationToken)
+            ? BeginAsync(key, remove, remaining, value, isInWindow: window is not null, cancellationToken)
             : new(
                 WriteInTurnAsync(key.ToArray(), remove, remaining, new(value.ToArray()), credit, window, cancellationToken)
                     .WaitAsync(cancellationToken)
@@ -130,7 +130,7 @@ internal sealed class WriteCoordinator(
             if (!cancellationToken.IsCancellationRequested)
             {
                 var left = remove ? remaining : LeftOf(remaining, calledAt);
-                return WriteNowAsync(key, remove, left, value, isInWindow: window is not null, cancellationToken).AsTask();
+                return BeginAsync(key, remove, left, value, isInWindow: window is not null, cancellationToken).AsTask();
             }
 
             if (window is not null)
@@ -142,12 +142,32 @@ internal sealed class WriteCoordinator(
         }
     }
 
-    private ValueTask<WriteReply> WriteNowAsync(
+    private ValueTask<WriteReply> BeginAsync(
         ReadOnlySpan<byte> key,
         bool remove,
         RemainingTime remaining,
         in ReadOnlySequence<byte> value,
         bool isInWindow,
+        CancellationToken cancellationToken
+    )
+    {
+        try
+        {
+            var write = WriteNowAsync(key, remove, remaining, value, cancellationToken);
+            return isInWindow ? pressure.Window.LeaveAfterAsync(write) : write;
+        }
+        catch when (isInWindow)
+        {
+            pressure.Window.Leave();
+            throw;
+        }
+    }
+
+    private ValueTask<WriteReply> WriteNowAsync(
+        ReadOnlySpan<byte> key,
+        bool remove,
+        RemainingTime remaining,
+        in ReadOnlySequence<byte> value,
         CancellationToken cancellationToken
     )
     {
@@ -157,7 +177,7 @@ internal sealed class WriteCoordinator(
         if (runningWrites.IsClosed)
         {
             // No copy is made, and so none is needed.
-            EndRunning(isInWindow, startedAt, isAcknowledged: false);
+            runningWrites.End();
             return new(new WriteReply(WriteOutcome.Unavailable, routing.SlotMap.Hash, NeededCopies: 0, Copies: 0));
         }
 
@@ -173,12 +193,7 @@ internal sealed class WriteCoordinator(
             : new EntryRecord(key.ToArray(), version, remaining, flags, isLarge && value.IsSingleSegment ? value.First : value.ToArray());
         var needed = Math.Min(Quorum.CopiesNeeded(_options.WriteAck, routing.SlotMap.ReplicaCount), owners.Length);
         var nearCopy = isDirect ? nearCopies.BeginWrite(key, owners[0], routing, startedAt) : null;
-        var write = new PendingWrite(this, entry, routing, needed, nearCopy, cancellationToken)
-        {
-            StartedAt = startedAt,
-            Rented = rented,
-            IsInWindow = isInWindow,
-        };
+        var write = new PendingWrite(this, entry, routing, needed, nearCopy, cancellationToken) { StartedAt = startedAt, Rented = rented };
 
         // If this node is an owner, it stores the entry before the others do.
         if (isDirect && owners.Contains((ushort)routing.SelfIndex) && replicaWrites.Apply(entry, out var held) != ApplyOutcome.Applied)
@@ -226,7 +241,7 @@ internal sealed class WriteCoordinator(
         }
 
         ValueBufferPool.Return(write.Rented);
-        EndRunning(write.IsInWindow, write.StartedAt, isAcknowledged: true);
+        runningWrites.End();
         return null;
     }
 
@@ -279,18 +294,8 @@ internal sealed class WriteCoordinator(
             // Do this before the caller continues: the caller may read this key, or block until no write is in progress.
             InFlight.End(key.Span, end);
             ReportWritten(key.Span, isAcknowledged);
-            EndRunning(write.IsInWindow, write.StartedAt, isAcknowledged);
+            runningWrites.End();
         }
-    }
-
-    private void EndRunning(bool isInWindow, long startedAt, bool isAcknowledged)
-    {
-        if (isInWindow)
-        {
-            pressure.Window.End(startedAt, isAcknowledged);
-        }
-
-        runningWrites.End();
     }
 
     /// <summary>

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -11,6 +12,7 @@ namespace DistCache.Replication;
 /// <item>A write beyond the window waits on its own node, before it has a version or a deadline.</item>
 /// <item>The window grows while writes wait and end quickly. It halves when they end slowly.</item>
 /// <item>If no write has been acknowledged for a whole timeout, waiting is of no use, and all writes go on.</item>
+/// <item>If the waiting writes take too much memory, the oldest go on.</item>
 /// </list>
 /// </summary>
 internal sealed class WriteWindow(NodeContext context)
@@ -38,43 +40,40 @@ internal sealed class WriteWindow(NodeContext context)
     /// <summary>Large values have their own connection and their own time limits.</summary>
     public bool Covers(long valueLength) => context.Routing.Current.SlotMap.ReplicaCount > 1 && valueLength <= PeerLimits.InlineBytes;
 
-    /// <summary>Completes when a write may begin. <see cref="End"/> or <see cref="Leave"/> must follow after that.</summary>
+    /// <summary>Completes when a write may begin. <see cref="LeaveAfterAsync"/> or <see cref="Leave"/> must follow after that.</summary>
     public Task EnterAsync(int valueLength)
     {
         lock (_lock)
         {
-            var bytes = valueLength + BackPressure.WaiterBytes;
-            if ((_waiting.Count == 0 && _running < _size) || _isClosed || _waitingBytes + bytes > BackPressure.MaximumWaitingBytes)
+            if ((_waiting.Count == 0 && _running < _size) || _isClosed)
             {
                 _running++;
                 return Task.CompletedTask;
             }
 
             var turn = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            var bytes = valueLength + BackPressure.WaiterBytes;
             _progressAt = _waiting.Count == 0 ? _time.GetTimestamp() : _progressAt;
             _waitingBytes += bytes;
             _waiting.Enqueue((turn, bytes));
+            AdmitLocked(admitsAll: false);
             return _time.Rejoin(turn.Task);
         }
     }
 
-    /// <summary>A write that began at this timestamp has ended at all owners.</summary>
-    public void End(long startedAt, bool isAcknowledged)
+    /// <summary>A write leaves when its caller goes on, so an owner that the caller does not wait for slows no other write down.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<WriteReply> LeaveAfterAsync(ValueTask<WriteReply> write)
     {
-        var now = _time.GetTimestamp();
-        lock (_lock)
+        var startedAt = _time.GetTimestamp();
+        WriteReply? reply = null;
+        try
         {
-            if (_time.GetElapsedTime(startedAt, now) < _timeouts.SlowReply / 2)
-            {
-                _size = _waiting.Count == 0 ? _size : Math.Min(LargestSize, _size + Growth);
-            }
-            else if (startedAt > _halvedAt)
-            {
-                (_size, _halvedAt) = (Math.Max(SmallestSize, _size / 2), now);
-            }
-
-            _progressAt = isAcknowledged ? now : _progressAt;
-            LeaveLocked(admitsAll: _time.GetElapsedTime(_progressAt, now) >= _timeouts.Operation);
+            return reply = await write.ConfigureAwait(false);
+        }
+        finally
+        {
+            End(startedAt, isAcknowledged: reply?.Outcome == WriteOutcome.Acknowledged);
         }
     }
 
@@ -97,6 +96,25 @@ internal sealed class WriteWindow(NodeContext context)
         }
     }
 
+    private void End(long startedAt, bool isAcknowledged)
+    {
+        var now = _time.GetTimestamp();
+        lock (_lock)
+        {
+            if (_time.GetElapsedTime(startedAt, now) < _timeouts.SlowReply / 2)
+            {
+                _size = _waiting.Count == 0 ? _size : Math.Min(LargestSize, _size + Growth);
+            }
+            else if (startedAt > _halvedAt)
+            {
+                (_size, _halvedAt) = (Math.Max(SmallestSize, _size / 2), now);
+            }
+
+            _progressAt = isAcknowledged ? now : _progressAt;
+            LeaveLocked(admitsAll: _time.GetElapsedTime(_progressAt, now) >= _timeouts.Operation);
+        }
+    }
+
     private void LeaveLocked(bool admitsAll)
     {
         _running--;
@@ -106,7 +124,7 @@ internal sealed class WriteWindow(NodeContext context)
 
     private void AdmitLocked(bool admitsAll)
     {
-        while ((admitsAll || _running < _size) && _waiting.TryDequeue(out var next))
+        while ((admitsAll || _running < _size || _waitingBytes > BackPressure.MaximumWaitingBytes) && _waiting.TryDequeue(out var next))
         {
             _running++;
             _waitingBytes -= next.Bytes;
