@@ -75,12 +75,13 @@ public sealed class MissedWriteScenarios : IDisposable
         Start();
         var key = Array.Find(Keys, key => _cluster.OwnersOf(key, Writer)[0] == Absent)!;
         _cluster.Members.Cut([Writer], [Absent]);
-        Assert.That(Await([CacheOf(Writer).WriteAsync(key, 2)]), Is.All.True);
+        Assert.That(Await(Keys.Select(each => CacheOf(Writer).WriteAsync(each, 2))), Is.All.True);
         _cluster.Simulation.Run(3 * Second);
 
         var add = CacheOf(_cluster.Nodes[2]).Caches.Items.TrySetAsync(key, new byte[4], CacheVersion.None).AsTask();
 
-        Assert.That(Await([add]), Is.All.Null);
+        _cluster.Simulation.RunUntil(() => add.IsCompleted, Second, "the primary answers");
+        Assert.That(add.Result, Is.Null);
     }
 
     [Test]
