@@ -1,4 +1,3 @@
-using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
 
