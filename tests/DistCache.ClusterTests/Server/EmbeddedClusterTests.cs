@@ -213,7 +213,7 @@ internal sealed class EmbeddedClusterTests : ServerTest
             cluster.StartAsync(2, null, All),
             cluster.StartAsync(3, null, "--DistCache:Cluster:Role=Client")
         );
-        await cluster.WaitUntilAgreedAsync();
+        await cluster.WaitUntilAgreedAsync(areAllOwners: false);
         await RunAsync($"may-stop {Peers} --wait 5m");
 
         var findings = await CheckAsync(Peers);
