@@ -52,9 +52,34 @@ internal sealed class ReplicatedLayoutTests : ClusterTest
         }
     }
 
+    [Test]
+    public async Task Writes_BesideRelease07_ReachAPausedNodeOfEitherRelease()
+    {
+        var (cluster, released) = (Create(servers: 4, replicas: 3), await ReleasedNode.GetProgramAsync("0.7"));
+        await Task.WhenAll(cluster.StartAsync(0, released), cluster.StartAsync(1), cluster.StartAsync(2, released), cluster.StartAsync(3));
+        await cluster.WaitUntilAgreedAsync();
+        var entries = await FillAsync(cluster, Keys, "entry");
+
+        foreach (var paused in new[] { 2, 3 })
+        {
+            cluster[paused].Pause();
+            await ForEachAsync(entries.Keys, (key, i) => cluster[i % 2].SetAsync(key, entries[key] = $"{i} without node {paused}"));
+            cluster[paused].Continue();
+            await cluster.WaitUntilAgreedAsync();
+            await cluster.WaitUntilSafeAsync();
+            await AssertHoldsAsync(cluster, entries);
+        }
+    }
+
     private async Task<Cluster> StartAsync(int servers, int replicas)
     {
-        var cluster = NewCluster(
+        var cluster = Create(servers, replicas);
+        await cluster.StartAllAsync();
+        return cluster;
+    }
+
+    private Cluster Create(int servers, int replicas) =>
+        NewCluster(
             servers,
             NodeHost.ConsoleRole,
             "--DistCache:Strict=true",
@@ -63,7 +88,4 @@ internal sealed class ReplicatedLayoutTests : ClusterTest
             $"--DistCache:Replication:ReplicaCount={replicas}",
             "--DistCache:Replication:WriteAck=All"
         );
-        await cluster.StartAllAsync();
-        return cluster;
-    }
 }

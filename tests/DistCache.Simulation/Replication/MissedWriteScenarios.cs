@@ -69,6 +69,23 @@ public sealed class MissedWriteScenarios : IDisposable
         }
     }
 
+    /// <summary>A failed condition stores nothing, so no replica would reject it.</summary>
+    [Test]
+    public void Primary_ThatHasMissedARemoval_DoesNotFailAConditionOnItsOldCopy()
+    {
+        Start();
+        var key = Enumerable.Range(0, 100).Select(static i => $"other{i}").First(key => _cluster.OwnersOf(key, Writer)[0] == Absent);
+        Assert.That(Await([CacheOf(Writer).WriteAsync(key, 1)]), Is.All.True);
+        CacheOf(Absent).Intercept = static request => request is ReplicateRequest ? new PeerFault(FaultKind.TimedOut, "Lost.") : null;
+        MissWrites(isPaused: false, overflowsHints: false, () => [CacheOf(Writer).WriteAsync(key, null)]);
+        _cluster.Simulation.Run(Second);
+        Assert.That(CacheOf(Absent).Held(key)?.Value, Is.EqualTo(1));
+
+        var add = CacheOf(Absent).Caches.Items.TrySetAsync(key, new byte[4], CacheVersion.None).AsTask();
+
+        Assert.That(Await([add]), Is.All.Not.Null);
+    }
+
     [Test]
     public void Primary_BehindOneCutLink_AnswersAnAtomicOperationThatStoresNothing()
     {
