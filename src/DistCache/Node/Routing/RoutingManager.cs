@@ -271,7 +271,7 @@ internal sealed class RoutingManager(
     /// <summary>A client never becomes a private cache.</summary>
     private static Member LastOwnerOf(MembershipView view) => view.Self.IsClient ? RoutingSnapshot.NoServer : view.Self;
 
-    /// <summary>This node's own setting counts only while it owns slots, or its slot map would differ from the others'.</summary>
+    /// <summary>Only the settings of slot owners count, so that a node that leaves or waits builds the same slot map.</summary>
     private static int ReplicaCountOf(List<Member> settled) => settled.Max(static member => member.Record.ReplicaCount);
 
     private static SlotMap BuildSlotMap(List<Member> settled) =>
