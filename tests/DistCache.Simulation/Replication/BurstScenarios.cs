@@ -124,6 +124,23 @@ public sealed class BurstScenarios : IDisposable
         Assert.That(writes.Select(static write => write.Result), Is.All.False);
     }
 
+    [Test]
+    public void Window_WhoseWaitersTakeTooMuchMemory_AdmitsTheOldest()
+    {
+        Start();
+        var window = new WriteWindow(Writer.Engine.Context);
+        var waiters = (int)(BackPressure.MaximumWaitingBytes / (PeerLimits.InlineBytes + BackPressure.WaiterBytes));
+
+        Task[] turns =
+        [
+            .. Enumerable.Range(0, WriteWindow.SmallestSize + waiters + 3).Select(_ => window.EnterAsync(PeerLimits.InlineBytes)),
+        ];
+
+        _cluster.Simulation.Run(Second / 100);
+        Assert.That(turns.TakeWhile(static turn => turn.IsCompleted).Count(), Is.EqualTo(WriteWindow.SmallestSize + 3));
+        Assert.That(turns.Count(static turn => !turn.IsCompleted), Is.EqualTo(waiters));
+    }
+
     private static int CountHeld(SimulatedNode node) => Enumerable.Range(0, Burst).Count(i => CacheOf(node).Held($"burst{i}")?.Value == i);
 
     private void Start(int clients = 0) =>

@@ -46,6 +46,18 @@ internal sealed class MissScenarios
     }
 
     [Test]
+    public void Read_OfAnAbsentKey_WhileEightOwnersImport_DoesNotAskOneAfterTheOther()
+    {
+        using var deployment = new ImportingCluster(hasClient: true, options: new ReplicatedLayout(8, 7).Options).Join(newcomers: 12);
+        var delay = TimeSpan.FromMilliseconds(5);
+        deployment.Simulation.Network.Default = new Link(delay, delay);
+
+        var reads = deployment.ReadAll(deployment.Caller, AbsentKeys, limit: 7 * 2 * delay);
+
+        Assert.That(reads, Is.All.EqualTo(Missed), deployment.Simulation.Describe);
+    }
+
+    [Test]
     public void Read_AfterTheOldInstanceWasDeclaredDead_Misses()
     {
         using var deployment = new ImportingCluster().Join();

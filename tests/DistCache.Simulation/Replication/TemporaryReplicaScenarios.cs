@@ -1,3 +1,5 @@
+using System.Text;
+using DistCache.Entries;
 using DistCache.Routing;
 
 namespace DistCache.Simulation.Replication;
@@ -38,6 +40,25 @@ public sealed class TemporaryReplicaScenarios
         going.Crash();
         cluster.Simulation.Run(cluster.Members.SettleWindow * 10);
         CheckHoldsAll(cluster, staying);
+    }
+
+    [Test]
+    public void Member_ThatStandsInForOtherSlots_DoesNotReturnItsOldCopy()
+    {
+        using var cluster = Filled(nodes: 5, seed: 1, replicaCount: 3);
+        var reader = cluster.Nodes[3];
+        Quarantine(cluster, reader);
+        Quarantine(cluster, cluster.Nodes[4]);
+        var (cache, routing) = (CacheCluster.CacheOf(reader), RoutingOf(reader));
+        var key = cluster.History.Keys.First(key => !routing.TemporaryReplicas(Slot.Of(Encoding.UTF8.GetBytes(key))).Any(routing.IsSelf));
+        Write(cluster, prefix: "k");
+        Assert.That(cache.Held(key)?.Version, Is.LessThan(CacheCluster.CacheOf(cluster.Nodes[0]).Held(key)!.Value.Version));
+        cluster.Members.Isolate(reader);
+
+        var read = cache.ReadAsync(key);
+
+        cluster.Simulation.RunUntil(() => read.IsCompleted, 5 * cluster.Options.Timeout, "the read ends");
+        Assert.That(read.Result.Answered, Is.False);
     }
 
     private static CacheCluster Filled(int nodes, int seed, int replicaCount = 2)

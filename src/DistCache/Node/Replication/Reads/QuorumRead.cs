@@ -283,6 +283,7 @@ internal sealed class QuorumRead(
                 .ThenBy(IsAvoided)
         );
         var atOnce = AnswersWanted + _asked.Count(static asked => !asked.Reply.IsCompleted);
+        var answers = 0;
         while (owners.Count + _asked.Count > 0)
         {
             while (_asked.Count < atOnce && owners.TryDequeue(out var owner))
@@ -326,6 +327,9 @@ internal sealed class QuorumRead(
             {
                 return;
             }
+
+            // The read may need all owners, and eight round trips in a row would outlast it.
+            atOnce += ++answers > AnswersWanted ? owners.Count : 0;
         }
 
         var holders = (_best?.Holders ?? []).ToLookup(IsUsable);
@@ -437,8 +441,8 @@ internal sealed class QuorumRead(
     private async ValueTask<ReadReply?> AskEverybodyAsync()
     {
         _proof = default;
-        var usable = routing
-            .LiveServers.Where(member => context.PeerClient.IsReachable(member, routing))
+        var usable = FindPossibleHolders()
+            .Where(member => context.PeerClient.IsReachable(member, routing))
             .Select(static member => member.Address)
             .ToArray();
         await AskHoldersAsync(usable).ConfigureAwait(false);
@@ -460,6 +464,12 @@ internal sealed class QuorumRead(
         await DiscardUnprovenMissAsync().ConfigureAwait(false);
         return _best;
     }
+
+    /// <summary>If the owners are a majority and accept the slot, no write has needed a further member, whose copy may be old.</summary>
+    private IEnumerable<Member> FindPossibleHolders() =>
+        _wasDisowned || routing.MissingOwners >= routing.SlotMap.OwnerCount
+            ? routing.LiveServers
+            : routing.Owners.Concat(routing.TemporaryReplicas(pending.Slot));
 
     private async ValueTask AskHoldersAsync(IEnumerable<PeerAddress> holders, bool maySkipOne = false)
     {
