@@ -116,6 +116,9 @@ internal sealed class AtomicRound(
                 case StoreOutcome.TooLarge:
                     End(AtomicOutcome.TooLarge, routing);
                     return;
+                case StoreOutcome.Rejected:
+                    End(AtomicOutcome.Refused, routing);
+                    return;
                 case StoreOutcome.Unknown:
                     End(AtomicOutcome.Unknown, routing);
                     return;

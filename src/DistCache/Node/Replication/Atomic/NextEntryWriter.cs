@@ -17,6 +17,9 @@ internal enum StoreOutcome
     /// <summary>The entry does not fit, and no node has it.</summary>
     TooLarge,
 
+    /// <summary>The preceding owner has rejected the entry, and no node has it. The callers should ask that owner themselves.</summary>
+    Rejected,
+
     /// <summary>Some nodes may have the entry, but too few to rely on.</summary>
     Unknown,
 
@@ -146,9 +149,10 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
         // If the preceding owner has the new entry, callers may have seen it there. So the atomic operation is neither retried, which could
         // apply it twice, nor undone.
         var mayHaveBeenSeen = copies.HasFailed || copies.Stored > 1;
-        if (mayHaveBeenSeen && !present.HasAbandonedAttempts)
+        if (!present.HasAbandonedAttempts)
         {
-            return StoreOutcome.Unknown;
+            // A retry here would lose again and again against a primary that is back and leads a hot key.
+            return mayHaveBeenSeen ? StoreOutcome.Unknown : StoreOutcome.Rejected;
         }
 
         present.Abandon(version, copies.Ahead, copies.Newer);
