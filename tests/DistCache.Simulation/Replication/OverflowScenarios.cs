@@ -181,9 +181,9 @@ public sealed class OverflowScenarios
     }
 
     [Test]
-    public void Owners_PausedInTurn_LeaveNoOldValueAtTheNodeThatImportedMeanwhile()
+    public void Owners_PausedInTurn_LeaveNoOldValueAtTheNodeThatImportedMeanwhile([Range(1, 6)] int seed)
     {
-        using var run = new OverflowingCluster(3);
+        using var run = new OverflowingCluster(3, seed);
         run.Start();
         run.Replaced.RemoveAll(key => run.Cluster.OwnersOf(key, run[0]).Contains(run[2]));
         run[1].Pause();

@@ -15,6 +15,7 @@ namespace DistCache.Replication;
 /// <item>Where this node has a later version, it sends that version now, because it may soon forget that version too.</item>
 /// <item>Where the member's copy is outdated, this node sends a tombstone with the next higher version, which removes no later
 /// write.</item>
+/// <item>The other holders of the slot get that tombstone too. They may have imported the copy while this node was away.</item>
 /// </list>
 /// </summary>
 internal sealed class OutdatedCopyRemover(NodeContext context, LaggingMembers lagging, OutdatedCopies outdated, SlotSync sync)
@@ -135,6 +136,7 @@ internal sealed class OutdatedCopyRemover(NodeContext context, LaggingMembers la
         var removals = copies.Where(copy =>
             outdated.IsOutdated(member, copy.Key.Span, copy.Version) && lagging.CompleteSlots.Current.Contains(Slot.Of(copy.Key.Span))
         );
+        List<(Member Server, SlotSet Held)>? others = null;
         foreach (var few in removals.Chunk(ConcurrentRemovals))
         {
             if (context.Routing.Current.Epoch != routing.Epoch)
@@ -144,6 +146,11 @@ internal sealed class OutdatedCopyRemover(NodeContext context, LaggingMembers la
 
             outdated.Warn(member.Identity);
             var replies = await Task.WhenAll(few.Select(copy => RemoveAsync(peer, copy, routing))).ConfigureAwait(false);
+            others ??= await FindOtherHoldersAsync(peer, routing).ConfigureAwait(false);
+            var passedOn = others.SelectMany(other =>
+                few.Where(copy => other.Held.Contains(Slot.Of(copy.Key.Span))).Select(copy => RemoveAsync(other.Server, copy, routing))
+            );
+            await Task.WhenAll(passedOn).ConfigureAwait(false);
             if (!replies.All(static reply => reply is ReplicateReply { Outcome: ReplicateOutcome.Applied or ReplicateOutcome.Older }))
             {
                 return false;
@@ -153,6 +160,14 @@ internal sealed class OutdatedCopyRemover(NodeContext context, LaggingMembers la
         }
 
         return true;
+    }
+
+    private async Task<List<(Member Server, SlotSet Held)>> FindOtherHoldersAsync(Member peer, RoutingSnapshot routing)
+    {
+        Member[] others = [.. routing.OtherServers.Where(other => other.Name != peer.Name && context.PeerClient.IsUsable(other))];
+        var reports = await Task.WhenAll(others.Select(async other => await sync.AskAsync(other, routing).ConfigureAwait(false)))
+            .ConfigureAwait(false);
+        return [.. others.Zip(reports, static (other, report) => (other, report?.Held ?? []))];
     }
 
     private Task<PeerReply> RemoveAsync(Member peer, KeyVersion copy, RoutingSnapshot routing)
