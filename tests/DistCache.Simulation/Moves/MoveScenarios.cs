@@ -47,9 +47,9 @@ internal sealed class MoveScenarios
     }
 
     [Test]
-    public void Stop_WithTooLittleTime_SavesSessionsAndSignInsFirst([Values] bool areHeirsOld)
+    public void Stop_WithTooLittleTime_SavesSessionsAndSignInsFirst([Values] bool areHeirsOld, [Range(1, 4)] int seed)
     {
-        using var farm = new MovingCluster(4);
+        using var farm = new MovingCluster(4, seed);
         foreach (var node in farm.Cluster.Nodes)
         {
             // The heirs then neither ask for urgent entries, nor are they known to.

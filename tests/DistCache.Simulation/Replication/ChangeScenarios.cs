@@ -230,11 +230,8 @@ public sealed class ChangeScenarios
             cluster.Simulation.Run(TimeSpan.FromMilliseconds(1));
         }
 
-        cluster.Members.Network.Default = Link.Good with
-        {
-            MinimumDelay = TimeSpan.FromMilliseconds(10),
-            MaximumDelay = TimeSpan.FromMilliseconds(20),
-        };
+        // A fixed delay, because chance would add more to so few round trips than the comparison allows.
+        cluster.Members.Network.Default = new Link(TimeSpan.FromMilliseconds(15), TimeSpan.FromMilliseconds(15));
         cluster.Nodes[1].Crash();
         cluster.Nodes[1].Start();
         if (isRead)

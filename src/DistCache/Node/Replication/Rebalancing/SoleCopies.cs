@@ -15,8 +15,8 @@ namespace DistCache.Replication;
 internal sealed class SoleCopies(NodeContext context, SlotSync sync, LaggingMembers lagging, HintedHandoff hints)
 {
     /// <summary>
-    /// An offer has few values in flight, so small values fill the link only with several offers at once. Without a tier the imports do not
-    /// give way, and fill the link themselves.
+    /// An offer has few values in flight, so small values fill the link only with several offers at once. Without a tier the imports soon
+    /// go on, and fill the link themselves.
     /// </summary>
     private const int MaximumOffers = 8;
 
@@ -45,23 +45,24 @@ internal sealed class SoleCopies(NodeContext context, SlotSync sync, LaggingMemb
         _sending = end.Task;
         try
         {
-            var (urgent, others) = (
-                sync.Scan(slots, context.Store.IsUrgent),
-                sync.Scan(slots, (key, info) => !context.Store.IsUrgent(key, info))
-            );
-            foreach (var (entries, _) in urgent.Concat(others))
+            if (!await TrySendAsync(sync.Scan(slots, context.Store.IsUrgent), pass).ConfigureAwait(false))
             {
-                if (context.Routing.Current.Epoch != routing.Epoch)
-                {
-                    return false;
-                }
+                return false;
+            }
 
-                await SendPageAsync(entries, pass).ConfigureAwait(false);
+            if (context.Store.Tier is null)
+            {
+                end.SetResult();
+            }
+
+            if (!await TrySendAsync(sync.Scan(slots, (key, info) => !context.Store.IsUrgent(key, info)), pass).ConfigureAwait(false))
+            {
+                return false;
             }
         }
         finally
         {
-            end.SetResult();
+            end.TrySetResult();
         }
 
         _last = pass;
@@ -69,19 +70,14 @@ internal sealed class SoleCopies(NodeContext context, SlotSync sync, LaggingMemb
     }
 
     /// <summary>
-    /// Delays a batch of another node's import while sole copies are sent. An import takes all entries, and would use the disk for those
-    /// that are safe already.
+    /// Delays a batch of another node's import while sole copies are sent. An import takes all entries, and would use the link and the disk
+    /// for those that are safe already. Without a tier it waits only for the urgent entries.
     /// </summary>
-    public async ValueTask GiveWayAsync()
-    {
-        if (context.Store.Tier is not null)
-        {
-            await context
-                .Time.Rejoin(_sending)
-                .WaitAsync(context.Replication.Timeout, context.Time)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
+    public async ValueTask GiveWayAsync() =>
+        await context
+            .Time.Rejoin(_sending)
+            .WaitAsync(context.Replication.Timeout, context.Time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     /// <summary>Counts the values on this node of which no staying owner confirms a copy within the time limit.</summary>
     public async Task<long> CountAsync(TimeSpan limit)
@@ -130,6 +126,22 @@ internal sealed class SoleCopies(NodeContext context, SlotSync sync, LaggingMemb
         routing.OtherServers.Where(Stays).Select(static member => member.Record.Identity);
 
     private static bool Stays(Member member) => member is { IsLive: true, State: not MemberState.Leaving };
+
+    /// <summary>False if the routing epoch has changed.</summary>
+    private async Task<bool> TrySendAsync(IEnumerable<(List<KeyVersion> Entries, bool IsLast)> pages, Pass pass)
+    {
+        foreach (var (entries, _) in pages)
+        {
+            if (context.Routing.Current.Epoch != pass.Routing.Epoch)
+            {
+                return false;
+            }
+
+            await SendPageAsync(entries, pass).ConfigureAwait(false);
+        }
+
+        return true;
+    }
 
     private async Task SendPageAsync(List<KeyVersion> entries, Pass pass)
     {
