@@ -51,6 +51,7 @@ internal static class SwarmCatalog
         new("counter", CounterSwarm.Run, 8, 40, Goal.AtomicOperation | Goal.Import | Goal.LateWrite),
         new("counter-clients", static seed => CounterSwarm.Run(seed, clients: 2), 2, 10, Goal.AtomicOperation),
         new("counter-patches", static seed => CounterSwarm.Run(seed, clients: 1, sendsPatches: true), 3, 10, Goal.Patch),
+        new("counter-network", CounterSwarm.RunInBadNetwork, 6, 40, Goal.AtomicOperation | Goal.Import | Goal.DeclaredDead),
         new("late-request", LateRequestSwarm.Run, 6, 20, Goal.LateWrite | Goal.AtomicOperation),
         new("transaction", TransactionSwarm.Run, 2, 12, Goal.Commit | Goal.Import),
         new("lock", LockSwarm.Run, 6, 24, Goal.LockLease | Goal.Witness | Goal.DeclaredDead),

@@ -22,6 +22,15 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
     /// <summary>The nodes that were ended or paused. A fault of the network touches all, since any of them may be suspected then.</summary>
     public HashSet<SimulatedNode> Touched { get; } = [];
 
+    /// <summary>Each lossy link, cut link or split replaces the one before, and a server ends only while the cluster is calm.</summary>
+    public bool AreSeparate { get; init; }
+
+    /// <summary>Cut links separate some running servers from the others, and no third server connects them. A paused one cannot.</summary>
+    public bool IsSplit =>
+        _isNetworkBad
+        && cluster.Servers.Where(static server => server.IsRunning && !server.IsPaused).ToArray() is [var first, ..] servers
+        && !Reached(first, servers).IsSupersetOf(servers);
+
     public void InjectOne()
     {
         NoteStartBehindLossyLinks();
@@ -32,7 +41,13 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
 
         var node = cluster.Nodes[_random.Next(cluster.Nodes.Count)];
         var isCovered = node.IsClient || IsLossCovered;
-        switch (_random.Next(withLateRequests ? 14 : 12))
+        var kind = _random.Next(withLateRequests ? 14 : 12);
+        if (AreSeparate && kind is >= 7 and <= 9)
+        {
+            cluster.Members.Network.Heal();
+        }
+
+        switch (kind)
         {
             case 0 or 1 when node.IsRunning && (isCovered || TryExceedPromise(node)):
                 node.Crash(isMachineOff: _random.Next(2) == 0);
@@ -60,7 +75,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
                 Resume(node);
                 break;
             case 7 when withCuts:
-                Break($"the links of {node.Name} lose messages", () => cluster.Members.SetLoss(node, _random.NextDouble()));
+                Break($"the links of {node.Name} lose messages", () => cluster.Members.SetLoss(node, MaximumLoss * _random.NextDouble()));
                 break;
             case 8 when withCuts:
                 var other = cluster.Nodes[_random.Next(cluster.Nodes.Count)];
@@ -146,6 +161,9 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
         }
     }
 
+    /// <summary>A node that loses more is as good as cut off.</summary>
+    private double MaximumLoss => AreSeparate ? 0.3 : 1;
+
     /// <summary>Whether no fault is active, and the cluster has recovered from the earlier faults.</summary>
     private bool IsCalm =>
         !_isNetworkBad
@@ -160,7 +178,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
     /// <summary>In one case of four, lets a server end although it may have the last copies of some writes.</summary>
     private bool TryExceedPromise(SimulatedNode server)
     {
-        if (_random.Next(4) > 0)
+        if (AreSeparate || _random.Next(4) > 0)
         {
             return false;
         }
@@ -208,7 +226,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
     private void NoteStartBehindACut(SimulatedNode node)
     {
         _doubtfulStart = _isNetworkBad ? cluster.Simulation.Elapsed : null;
-        if (cluster.Simulation.RunningNodes.Except(Reached(node)).Any())
+        if (cluster.Simulation.RunningNodes.Except(Reached(node, cluster.Simulation.RunningNodes)).Any())
         {
             Note($"nobody beyond the cut knows of {node.Name}");
             cluster.History.Estrange(cluster.Simulation.Elapsed);
@@ -216,7 +234,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
     }
 
     /// <summary>The nodes that can exchange messages with this node, directly or through other nodes.</summary>
-    private HashSet<SimulatedNode> Reached(SimulatedNode from)
+    private HashSet<SimulatedNode> Reached(SimulatedNode from, IEnumerable<SimulatedNode> among)
     {
         HashSet<SimulatedNode> reached = [from];
         var network = cluster.Members.Network;
@@ -224,8 +242,8 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
         {
             count = reached.Count;
             reached.UnionWith(
-                cluster
-                    .Simulation.RunningNodes.Where(node =>
+                among
+                    .Where(node =>
                         reached.Any(other => !network[node.Address, other.Address].IsCut && !network[other.Address, node.Address].IsCut)
                     )
                     .ToArray()
