@@ -29,6 +29,8 @@ internal sealed record Link(TimeSpan MinimumDelay, TimeSpan MaximumDelay, double
 /// </summary>
 internal sealed class SimulatedNetwork(Simulation simulation)
 {
+    private const int PacketBytes = 1_400;
+
     private static readonly PeerFault Refused = new(FaultKind.NotListening, "Connection refused.") { IsUnsent = true };
 
     private static readonly PeerChannel[] Channels = Enum.GetValues<PeerChannel>();
@@ -60,6 +62,9 @@ internal sealed class SimulatedNetwork(Simulation simulation)
 
     /// <summary>Says which addresses cannot reach each other, whatever their link says.</summary>
     public Func<PeerAddress, PeerAddress, bool>? Separates { get; set; }
+
+    /// <summary>Says which ways lose the messages that need more than one packet, as a wrong MTU does.</summary>
+    public Func<PeerAddress, PeerAddress, bool>? DropsLarge { get; set; }
 
     public Link this[PeerAddress from, PeerAddress to]
     {
@@ -260,7 +265,8 @@ internal sealed class SimulatedNetwork(Simulation simulation)
         Messages++;
         Sent?.Invoke(from, message);
         var link = this[from, to];
-        return Passes(link) && Loses?.Invoke(message) != true ? link : null;
+        var isLarge = message is StampedRequest { Bytes: > PacketBytes } or StampedReply { Bytes: > PacketBytes };
+        return Passes(link) && Loses?.Invoke(message) != true && !(isLarge && DropsLarge?.Invoke(from, to) == true) ? link : null;
     }
 
     private bool Passes(Link link) => !link.IsCut && (link.Loss == 0 || _random.NextDouble() >= link.Loss);

@@ -73,6 +73,30 @@ public sealed class SwitchedNetwork : IDisposable
     /// <summary>Cuts these nodes off from all others; they reach each other.</summary>
     public void Cut(params int[] nodes) => Plug("cut", nodes);
 
+    /// <summary>The packets of two nodes for each other go to a hardware address that nobody has.</summary>
+    public void CutLink(int first, int second)
+    {
+        Configure(first, $"neighbour replace {AddressOf(second)} lladdr 02:00:00:00:00:00 dev eth0 nud permanent");
+        Configure(second, $"neighbour replace {AddressOf(first)} lladdr 02:00:00:00:00:00 dev eth0 nud permanent");
+    }
+
+    public void RestoreLink(int first, int second)
+    {
+        Configure(first, $"neighbour delete {AddressOf(second)} dev eth0");
+        Configure(second, $"neighbour delete {AddressOf(first)} dev eth0");
+    }
+
+    /// <summary>The switch silently drops a node's larger packets. Segmentation offload would let them pass, so it is turned off.</summary>
+    public void SetPathMtu(int index, int bytes)
+    {
+        for (var i = 0; i < _count; i++)
+        {
+            Configure(i, "link set eth0 gso_max_segs 1");
+        }
+
+        Ip("-n", Switch, "link", "set", PortOf(index), "mtu", $"{bytes}");
+    }
+
     /// <summary>What <c>ip</c> does at a node, whose link is eth0.</summary>
     public void Configure(int index, string words) => Ip(["-n", NamespaceOf(index), .. words.Split(' ')]);
 

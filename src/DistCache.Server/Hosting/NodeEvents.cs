@@ -15,6 +15,7 @@ internal sealed class NodeEvents : ILoggerProvider, ILogger
     private const int UnknownKeys = 113;
     private const int ValueOnSection = 115;
     private const int SeedRejectsNode = 206;
+    private const int CarriesNoData = 219;
     private const int DiskFailed = 804;
     private const int DiskRecovered = 809;
 
@@ -26,7 +27,7 @@ internal sealed class NodeEvents : ILoggerProvider, ILogger
 
     /// <summary>A seed that rejects this node does no harm if the node has found its cluster through another seed.</summary>
     public IEnumerable<string> ProblemsOfStart(bool isAlone) =>
-        isAlone ? Find(PortTaken, DiskFailed, SeedRejectsNode) : Find(PortTaken, DiskFailed);
+        isAlone ? Find(PortTaken, DiskFailed, SeedRejectsNode, CarriesNoData) : Find(PortTaken, DiskFailed);
 
     public void AddTo(ILoggingBuilder logging) =>
         logging.AddProvider(this).AddFilter<NodeEvents>(static (category, _) => category == "DistCache");
@@ -68,6 +69,7 @@ internal sealed class NodeEvents : ILoggerProvider, ILogger
             PortTaken => $"{Field("Reason")} Choose another address with --listen.",
             SeedRejectsNode => $"{message} All members need the same cluster name (--cluster), secret (--secret-file) and TLS settings, "
                 + "and different names (--node-name).",
+            CarriesNoData => $"This node cannot join: {Field("Problem")}",
             DiskFailed => $"Entries cannot be saved in {Field("Folder")}: {Field("Reason")}. {FolderCheck.Remedy}",
             EntriesNotHandedOver or NoMemberTookEntries => $"The server stopped before it had handed off {Field("Count")} entries. "
                 + "Check that the other servers respond and have capacity, and do not set Cluster:LeaveTimeout.",

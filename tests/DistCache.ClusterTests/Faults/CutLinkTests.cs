@@ -81,6 +81,75 @@ internal sealed class CutLinkTests : ClusterTest
         await AssertHoldsAsync(cluster, entries);
     }
 
+    [Test]
+    public async Task OneCutLink_IsReportedByBothEnds_WhichStayHealthy()
+    {
+        var network = new SwitchedNetwork(3);
+        var cluster = NewCluster(network, 3, "--DistCache:Cluster:ReadinessCheck=true");
+        await cluster.StartAllAsync();
+        await cluster.WaitUntilSafeAsync();
+
+        network.CutLink(0, 1);
+        await WaitForHealthAsync(cluster, 0, "Healthy: ", $"cannot reach {Cluster.NameOf(1)}, although");
+        await WaitForHealthAsync(cluster, 1, "Healthy: ", $"cannot reach {Cluster.NameOf(0)}, although");
+        Assert.That(await cluster[0].ReadinessAsync(), Does.StartWith("Healthy"));
+        Assert.That(cluster.Running.Where(index => cluster[index].HasLogged(217)), Is.EqualTo([0, 1]));
+
+        network.RestoreLink(0, 1);
+        await cluster.WaitUntilAsync("both ends reach each other", () => cluster[0].HasLogged(218) && cluster[1].HasLogged(218));
+    }
+
+    [Test]
+    public async Task Newcomer_BehindAWrongMtu_IsNotReadyUntilThatIsCorrected()
+    {
+        var network = new SwitchedNetwork(3);
+        var cluster = NewCluster(network, 3, "--DistCache:Cluster:ReadinessCheck=true");
+        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
+        await cluster.WaitUntilAgreedAsync();
+        var entries = await FillAsync(cluster, Keys, "before");
+        network.SetPathMtu(2, 1_400);
+
+        await cluster.StartAsync(2);
+
+        await cluster.WaitUntilAsync("the newcomer warns", () => cluster[2].HasLogged(219));
+        Assert.That(await cluster[2].ReadinessAsync(), Does.StartWith("Unhealthy").And.Contain("MTU"));
+        Assert.That((await cluster[0].ViewAsync()).Find(Cluster.NameOf(2)), Is.Null);
+        Assert.That(() => cluster[2].SetAsync("key", "value"), Throws.TypeOf<NodeErrorException>().With.Message.Contains("MTU"));
+
+        network.SetPathMtu(2, 1_500);
+        await cluster.WaitUntilAsync("it is ready", async () => await cluster[2].ReadinessAsync() is ['H', ..]);
+        await cluster.WaitUntilAgreedAsync();
+        await AssertHoldsAsync(cluster, entries);
+    }
+
+    [Test]
+    public async Task Newcomer_ThatIsHeldBack_StopsWhenAsked()
+    {
+        var network = new SwitchedNetwork(2);
+        var cluster = NewCluster(network, 2);
+        await cluster.StartAsync(0);
+        network.SetPathMtu(1, 1_400);
+        await cluster.StartAsync(1);
+        await WaitForHealthAsync(cluster, 1, "Unhealthy", "MTU");
+
+        Assert.That(await cluster[1].StopAsync(), Is.Zero);
+    }
+
+    [TestCase("0.7")]
+    [Category("Extended")]
+    public async Task Newcomer_BehindAWrongMtuBesideAnEarlierRelease_OnlyWarns(string release)
+    {
+        var network = new SwitchedNetwork(2);
+        var cluster = NewCluster(network, 2);
+        await cluster.StartAsync(0, await ReleasedNode.GetProgramAsync(release));
+        network.SetPathMtu(1, 1_400);
+
+        await cluster.StartAsync(1);
+
+        await cluster.WaitUntilAsync("the newcomer warns", () => cluster[1].HasLogged(219));
+        await cluster.WaitUntilAsync("it is a member", async () => (await cluster[0].ViewAsync()).Alive.Count() == 2);
+    }
+
     /// <summary>These see each other alive, nobody else, and have fetched what they own now.</summary>
     private static async Task<bool> IsSideAsync(Cluster cluster, int[] side)
     {

@@ -22,6 +22,7 @@ internal static class ProblemIds
     public const string FewCopies = "few-copies";
     public const string Suspect = "suspect";
     public const string CutOff = "cut-off";
+    public const string CutLink = "cut-link";
     public const string Unreachable = "unreachable";
     public const string Rejecting = "rejecting";
     public const string OneZone = "one-zone";

@@ -125,7 +125,11 @@ internal sealed class Admission(
                 + "If that persists, check Cluster.Advertise, the firewall, and that no step of a security change was skipped.",
             _ => null,
         };
-        obstacle = FindMismatch(membership) ?? obstacle;
+        obstacle = membership.Trial?.Problem is { } problem ? $"The node has not joined: {problem}" : FindMismatch(membership) ?? obstacle;
+        if (obstacle is null)
+        {
+            membership.Trial?.End();
+        }
 
         // To a node that has closed its connections, all seeds seem unresponsive.
         _obstacle = _isStopped ? _obstacle : obstacle;

@@ -14,6 +14,7 @@ internal sealed class ClusterProblems(
     IPeerTransport transport,
     LoopbackWatch loopback,
     ZoneWatch zones,
+    CutLinks cutLinks,
     DistCacheOptions options
 )
 {
@@ -73,6 +74,10 @@ internal sealed class ClusterProblems(
         yield return NoteOn(Those(static member => member is { IsLive: true, IsHeldBack: true }), ProblemIds.Unreachable, static names =>
             $"These members run, but have not answered at their addresses: {names}. "
             + "If that persists on an idle machine, check Cluster.Advertise and the firewall."
+        );
+        yield return NoteOn(cutLinks.Members, ProblemIds.CutLink, static names =>
+            $"This node cannot reach {names}, although other members can. Atomic operations and locks can fail. "
+            + "Check the firewalls, network policies and routes between these nodes, in both directions."
         );
         yield return NodeProblem.Note(ProblemIds.Loopback, loopback.Problem);
         yield return NodeProblem.Note(ProblemIds.Rejecting, transport.DescribeRejectedPeers());

@@ -51,7 +51,8 @@ internal sealed class NodeHealthCheck(
             .Append(HealthStatus.Healthy)
             .Min();
         var isExpected =
-            phase != NodePhase.PortTaken && Array.TrueForAll(problems, problem => IsPartOfDeployment(problem, reading.Members));
+            phase is not (NodePhase.PortTaken or NodePhase.HeldBack)
+            && Array.TrueForAll(problems, problem => IsPartOfDeployment(problem, reading.Members));
         return new HealthCheckResult(status, isExpected ? ProbeLog.MarkAsExpected(description!) : description, exception: null, data);
     }
 

@@ -17,6 +17,7 @@ internal sealed class ProblemList(NodeLife life, Admission? admission, ClusterPr
             NodePhase.Starting when own.StartProgress is { } progress => [NotJoined($": it {progress}.")],
             NodePhase.Starting => [NotJoined(".")],
             NodePhase.PortTaken => [NotJoined($": {life.PortProblem}")],
+            NodePhase.HeldBack => [NotJoined($": {life.TrialProblem}")],
             NodePhase.Leaving => [NodeProblem.Unhealthy(ProblemIds.Leaving, "The node is leaving or has left.")],
             NodePhase.Replaced =>
             [

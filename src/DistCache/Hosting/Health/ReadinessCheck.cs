@@ -35,12 +35,13 @@ internal sealed class ReadinessCheck(NodeLife life, Admission? admission) : IHea
         {
             NodePhase.Starting => "The node has not joined yet.",
             NodePhase.PortTaken => $"The node has no port: {life.PortProblem}",
+            NodePhase.HeldBack => $"The node has not joined: {life.TrialProblem}",
             NodePhase.Leaving => "The node is leaving or has left.",
             NodePhase.Replaced => "This service provider has no node: a provider with other settings has replaced it.",
             NodePhase.Unused => null,
             _ => admission is null ? null : await admission.FindObstacleToReadinessAsync().ConfigureAwait(false),
         };
-        var isFailure = phase is NodePhase.PortTaken or NodePhase.Replaced || admission is { IsFailing: true };
+        var isFailure = phase is NodePhase.PortTaken or NodePhase.HeldBack or NodePhase.Replaced || admission is { IsFailing: true };
         return obstacle is null
             ? HealthCheckResult.Healthy("The node is ready.")
             : HealthCheckResult.Unhealthy(isFailure ? obstacle : ProbeLog.MarkAsExpected(obstacle));

@@ -35,6 +35,7 @@ internal sealed class Node : IPeerHandler
     private readonly TimeProvider _time;
     private readonly SafeLogger _logger;
     private readonly TurnQueue _stops = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _heldBack = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly PeerTransport _transport;
     private readonly TlsCredentials? _certificates;
     private readonly ReleaseGate _releases;
@@ -162,6 +163,12 @@ internal sealed class Node : IPeerHandler
     /// <summary>The node must be started and stopped, because it has a port or a directory that only one node can use.</summary>
     public bool HasStart { get; }
 
+    /// <summary>Completes when the node first has a <see cref="TrialProblem"/>.</summary>
+    public Task HeldBack => _heldBack.Task;
+
+    /// <inheritdoc cref="NewcomerTrial.Problem"/>
+    public string? TrialProblem => Engine.Membership.Current?.Trial?.Problem;
+
     public bool NeedsExitHook => Engine.Seams.EntriesOutliveProcess || Options.Cluster.IsJob;
 
     /// <inheritdoc cref="PeerTransport.CountDataChannels"/>
@@ -232,6 +239,7 @@ internal sealed class Node : IPeerHandler
                 .ConfigureAwait(false);
             await PrepareFoldersAsync(membership, bound.Port, cancellationToken).ConfigureAwait(false);
             _otherProcesses.Start(membership);
+            membership.Trial.HeldBack += _heldBack.SetResult;
             return membership;
         }
     }

@@ -12,6 +12,8 @@ namespace DistCache.Hosting;
 /// Starting → Joined    the host starts, or the cache is used
 /// Starting → PortTaken the host starts, or the cache is used, while other processes have all ports
 /// PortTaken → Joined   a port is free
+/// Starting → HeldBack  the node's links carry no large messages
+/// HeldBack → Starting  they do now
 /// Starting → Unused    the host starts, but its application uses another cache
 /// Unused   → Starting  this cache is used after all
 /// Starting → Replaced  the cache is used, but <see cref="NodePlace"/> does not let this node run
@@ -51,7 +53,10 @@ internal sealed class NodeLife
         CloseGate();
     }
 
-    public NodePhase Phase => _phase;
+    public NodePhase Phase => _phase is var phase && phase == NodePhase.Starting && TrialProblem is not null ? NodePhase.HeldBack : phase;
+
+    /// <inheritdoc cref="Node.TrialProblem"/>
+    public string? TrialProblem => _node.TrialProblem;
 
     /// <inheritdoc cref="Node.HasStart"/>
     public bool HasStart => _node.HasStart;
@@ -95,17 +100,17 @@ internal sealed class NodeLife
     }
 
     /// <summary>
-    /// Starts the node with the host. A node with other settings stops first. Completes when the node has joined, or when it has found all
-    /// ports in use; the application starts in both cases. Startup continues if the caller stops waiting.
+    /// Starts the node with the host. A node with other settings stops first. Completes when the node has joined, has found all ports
+    /// in use, or is held back; the application starts in each case. Startup continues if the caller stops waiting.
     /// </summary>
     /// <exception cref="IOException">The port cannot be opened for another reason.</exception>
     public async Task StartWithHostAsync()
     {
         try
         {
-            await UseWithHostAsync().ConfigureAwait(false);
+            await UnlessHeldBackAsync(UseWithHostAsync()).ConfigureAwait(false);
         }
-        catch (PortTakenException)
+        catch (IOException exception) when (exception is PortTakenException or HeldBackException)
         {
             // The node retries in the background.
         }
@@ -195,7 +200,7 @@ internal sealed class NodeLife
     {
         try
         {
-            await UseAsync().ConfigureAwait(false);
+            await UnlessHeldBackAsync(UseAsync()).ConfigureAwait(false);
         }
         catch (NodeEndedException) when (_isGivenUp)
         {
@@ -206,6 +211,18 @@ internal sealed class NodeLife
         {
             throw Replaced();
         }
+    }
+
+    /// <summary>Waits for a step. The start of a held-back node may never end, so its callers fail instead.</summary>
+    private async Task UnlessHeldBackAsync(Task step)
+    {
+        await Task.WhenAny(step, _node.HeldBack).ConfigureAwait(false);
+        if (!step.IsCompleted && TrialProblem is { } problem)
+        {
+            throw new HeldBackException(problem);
+        }
+
+        await step.ConfigureAwait(false);
     }
 
     private Task UseWithHostAsync()
@@ -451,4 +468,6 @@ internal sealed class NodeLife
         _phase = NodePhase.Joined;
         _node.Gate.Open();
     }
+
+    private sealed class HeldBackException(string problem) : IOException(problem);
 }

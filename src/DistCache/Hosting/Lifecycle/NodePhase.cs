@@ -14,6 +14,9 @@ internal enum NodePhase
     /// </summary>
     PortTaken,
 
+    /// <summary>The node's links carry no large messages. The application runs, and the start waits until they do.</summary>
+    HeldBack,
+
     Joined,
 
     /// <summary>The node is handing off its entries, or has left.</summary>

@@ -47,6 +47,7 @@ internal static class NodeMembership
         var (advertised, isGuess) = await AdvertisedAddress.FindAsync(configured, bound, seeds, cancellationToken).ConfigureAwait(false);
         var settings = SettingsOf(options, advertised) with
         {
+            AwaitsAdmission = options.HasReadinessCheck,
             OwnAddress = configured is null && AdvertisedAddress.IsWildcard(bound, out _) ? new OwnAddress(bound, isGuess) : null,
         };
         var source = SeedsOf(cluster, Environment.GetEnvironmentVariable, logger);

@@ -22,6 +22,7 @@ internal static class AdminRegistration
                 seams.Transport,
                 node.Loopback,
                 node.Zones,
+                engine.Repair.CutLinks,
                 node.Options
             ),
             new OwnProblems(engine.Context, engine.Restart, engine.Locks, node.Caches, node.Imbalance, node.Options, seams.LifetimeTime)

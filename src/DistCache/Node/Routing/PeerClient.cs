@@ -54,6 +54,9 @@ internal sealed class PeerClient(
     /// <summary>A member answered a request.</summary>
     public event Action<NodeName>? Heard;
 
+    /// <summary>A member did not answer a request. The second argument says that the request was the first greeting.</summary>
+    public event Action<Member, bool>? Unanswered;
+
     public PeerTags Tags => tags;
 
     public OverloadDetector Overload { get; } = new(time, timeouts);
@@ -149,6 +152,7 @@ internal sealed class PeerClient(
                     static (all, failed) => new(all) { [failed.Identity] = failed.At },
                     (to.Record.Identity, At: time.GetTimestamp())
                 );
+                Unanswered?.Invoke(to, false);
             }
 
             return Task.CompletedTask;
@@ -190,6 +194,7 @@ internal sealed class PeerClient(
             if (reply is PeerFault)
             {
                 _greeted.TryRemove(member.Record.Identity, out _);
+                Unanswered?.Invoke(member, true);
             }
             else
             {

@@ -69,8 +69,8 @@ public sealed class ReplicationOptions
     public TimeSpan TombstoneLifetime { get; set; } = TimeSpan.FromHours(1);
 
     /// <summary>
-    /// The number of reachable servers required for writes, from 1 to 256. A server counts itself. Set it to a majority to stop writes on
-    /// the smaller side of a partition. Default: 1.
+    /// The number of reachable servers required for writes, from 1 to 256. A server counts itself. To let only one side of a partition
+    /// write, set it above half of the peak server count, and below the smallest server count. Default: 1.
     /// </summary>
     public int MinimumMembers { get; set; } = 1;
 

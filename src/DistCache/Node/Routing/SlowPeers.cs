@@ -7,7 +7,7 @@ namespace DistCache.Routing;
 
 /// <summary>
 /// Tells a slow server from a failed one, for requests that cannot be retried elsewhere. A server has failed if it is suspected, refuses
-/// connections, or answers another server but not this node. The membership never reports that last case, a single cut link.
+/// connections, or answers another server but not this node. The membership never notices that last case, a single cut link.
 /// </summary>
 internal sealed class SlowPeers(
     RoutingManager routingManager,

@@ -15,7 +15,17 @@ internal interface IMembership : IPeerHandler, IAsyncDisposable
         remove { }
     }
 
+    /// <summary>Raised outside all locks when a member has answered a helper's probe, but not yet this node's.</summary>
+    event Action<NodeName>? ReachedOnlyByHelper
+    {
+        add { }
+        remove { }
+    }
+
     MembershipView View { get; }
+
+    /// <summary>Null for a membership without peers.</summary>
+    NewcomerTrial? Trial => null;
 
     /// <inheritdoc cref="ISeedSource.Name"/>
     string? SeedSource => null;
@@ -41,7 +51,7 @@ internal interface IMembership : IPeerHandler, IAsyncDisposable
     /// <summary>Why no other node was found; null if the seeds lead only to this node.</summary>
     string? SeedProblem { get; }
 
-    /// <summary>Completes when this node has found the cluster, or has given up waiting for it.</summary>
+    /// <summary>Completes when this node has found the cluster, or has given up waiting. A held-back newcomer never gives up.</summary>
     Task JoinAsync(CancellationToken cancellationToken);
 
     /// <summary>Tells every member that this node is about to leave.</summary>

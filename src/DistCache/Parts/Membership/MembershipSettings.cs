@@ -21,6 +21,9 @@ internal sealed record MembershipSettings(
     /// <summary>The options set no node name, so the node is named after its address.</summary>
     public bool IsNamedByAddress { get; init; }
 
+    /// <summary>A readiness check ends the <see cref="NewcomerTrial"/> of a node that starts alone. Otherwise the join ends it.</summary>
+    public bool AwaitsAdmission { get; init; }
+
     /// <summary>Set if <see cref="Address"/> is preliminary, because the node listens on all interfaces.</summary>
     public OwnAddress? OwnAddress { get; init; }
 }

@@ -89,7 +89,7 @@ internal sealed class Swim
     public bool MayAnswer(PeerRequest request) =>
         _isNamedByAddress
         || _memberTable.HasMet
-        || request is ExchangeRequest
+        || request is ExchangeRequest or EchoRequest
         || (request is ProbeRequest probe && probe.Target.Name == Self.Identity.Name);
 
     /// <summary>When <see cref="Tick"/> must be called next, in elapsed milliseconds.</summary>

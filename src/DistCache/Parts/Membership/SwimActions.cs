@@ -52,6 +52,9 @@ internal sealed class SwimActions
 
     public List<AddressProblem> AddressProblems { get; private set; } = [];
 
+    /// <summary>The members that have answered a helper's probe before this node's.</summary>
+    public List<NodeName> ReachedOnlyByHelper { get; private set; } = [];
+
     /// <summary>The seeds must be resolved and dialled.</summary>
     public bool IsRedialDue { get; set; }
 
@@ -65,7 +68,7 @@ internal sealed class SwimActions
     public SwimActions Take()
     {
         var taken = (SwimActions)MemberwiseClone();
-        (Sends, Changes, Rejections, AddressProblems) = ([], [], [], []);
+        (Sends, Changes, Rejections, AddressProblems, ReachedOnlyByHelper) = ([], [], [], [], []);
         (IsRedialDue, NameLostTo, IsViewStale) = (false, null, false);
         return taken;
     }

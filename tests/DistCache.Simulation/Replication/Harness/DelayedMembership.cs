@@ -24,6 +24,12 @@ internal sealed class DelayedMembership : IMembership
         remove => _process.Loop.SeedsAnswered -= value;
     }
 
+    public event Action<NodeName>? ReachedOnlyByHelper
+    {
+        add => _process.Loop.ReachedOnlyByHelper += value;
+        remove => _process.Loop.ReachedOnlyByHelper -= value;
+    }
+
     /// <summary>How late a view arrives. Only ever raise it: a later view must not overtake an earlier one.</summary>
     public TimeSpan Delay { get; set; }
 

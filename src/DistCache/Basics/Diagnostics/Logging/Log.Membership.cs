@@ -110,4 +110,18 @@ internal static partial class Log
 
     [LoggerMessage(216, LogLevel.Information, "Member {Member} is permanently gone, because {Reason}.")]
     public static partial void MemberIsGone(ILogger logger, string member, string reason);
+
+    [LoggerMessage(
+        217,
+        LogLevel.Warning,
+        "This node cannot reach member {Member} at {Address}, although other members can. Atomic operations and locks can fail. "
+            + "Check the firewalls, network policies and routes between the two nodes, in both directions."
+    )]
+    public static partial void LinkCut(ILogger logger, NodeName member, PeerAddress address);
+
+    [LoggerMessage(218, LogLevel.Information, "This node can reach member {Member} again.")]
+    public static partial void LinkRestored(ILogger logger, NodeName member);
+
+    [LoggerMessage(219, LogLevel.Warning, "This node {Consequence}: {Problem}")]
+    public static partial void NewcomerCarriesNoData(ILogger logger, string consequence, string problem);
 }

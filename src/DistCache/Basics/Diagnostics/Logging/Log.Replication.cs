@@ -48,7 +48,7 @@ internal static partial class Log
         LogLevel.Warning,
         "Members {Strangers} returned after a partition of at least 7/8 of TombstoneLifetime. They are excluded until the smaller "
             + "side clears its data and rejoins, which loses its writes. To make a minority reject writes, set Replication.MinimumMembers "
-            + "to a majority of the servers.",
+            + "above half of the peak server count.",
         EventName = "StrangersMet"
     )]
     public static partial void StaleMembersReturned(ILogger logger, string strangers);
@@ -120,8 +120,8 @@ internal static partial class Log
         LogLevel.Warning,
         "Member {Member} is unresponsive and may have the only copies of {Slots} slots. Unless recovery from disk is pending, their "
             + "keys are treated as missing: counters restart at zero, and locks can get a second holder. To reject such operations "
-            + "instead, set Replication.MinimumMembers to a majority of the servers. For renewing locks, Replication.MajorityLocks is "
-            + "enough.",
+            + "instead, set Replication.MinimumMembers above half of the peak server count. For renewing locks, "
+            + "Replication.MajorityLocks is enough.",
         EventName = "GoesOnWithoutSilentOwner"
     )]
     public static partial void ContinuesWithoutSilentOwner(ILogger logger, NodeIdentity member, int slots);

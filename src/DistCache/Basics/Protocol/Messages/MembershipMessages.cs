@@ -49,3 +49,28 @@ internal sealed record ExchangeRequest(IReadOnlyList<MemberRecord> Members) : Pe
 }
 
 internal sealed record ExchangeReply(IReadOnlyList<MemberRecord> Members) : PeerReply;
+
+/// <summary>Tests whether a link carries messages of several packets. It does not make its sender a member.</summary>
+/// <param name="PaddingBytes">The size of the padding in the request and in its reply.</param>
+internal sealed record EchoRequest(int PaddingBytes) : PeerRequest
+{
+    /// <summary>Twelve ordinary packets, or two jumbo frames.</summary>
+    public const int MaximumPaddingBytes = 16 << 10;
+
+    /// <summary>The request must not queue behind a large echo. Only the sender's transport needs this flag.</summary>
+    public bool IsBesideLarge { get; init; }
+
+    public override PeerChannel Channel => IsBesideLarge ? PeerChannel.Data : PeerChannel.Control;
+
+    public override bool SkipsBackOff => true;
+}
+
+/// <summary>The reply to an <see cref="EchoRequest"/>. Without padding it fits into one packet.</summary>
+/// <param name="PaddingBytes">As in the request.</param>
+/// <param name="IsMember">The sender of this reply is no newcomer.</param>
+/// <param name="GoesFirst">The sender serves if the link fails: it is a member, or an earlier newcomer that is not held back.</param>
+/// <param name="Others">The addresses of some other servers.</param>
+internal sealed record EchoReply(int PaddingBytes, bool IsMember, bool GoesFirst, IReadOnlyList<PeerAddress> Others) : PeerReply
+{
+    public const int MaximumOthers = 3;
+}

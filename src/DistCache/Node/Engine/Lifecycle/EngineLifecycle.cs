@@ -50,6 +50,7 @@ internal sealed class EngineLifecycle(
         var membership = await createMembership().ConfigureAwait(false);
         context.PeerClient.Heard += membership.Heard;
         context.Gone.Follow(membership);
+        repair.CutLinks.Follow(membership);
         membershipLink.Attach(membership, beforeRequests: StartBackgroundWork);
         await membership.JoinAsync(cancellationToken).ConfigureAwait(false);
         await membershipLink.CatchUpAsync(cancellationToken).ConfigureAwait(false);

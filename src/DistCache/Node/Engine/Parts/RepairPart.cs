@@ -32,6 +32,7 @@ internal sealed class RepairPart
         _senders = data.NearRecall.Senders;
 
         AbsenceProbe = new AbsenceProbe(context);
+        CutLinks = new CutLinks(context);
         _unresponsiveOwnerSurvey = new UnresponsiveOwnerSurvey(context, _copies.SlotSync);
         AntiEntropy = new AntiEntropy(context, _copies.SlotSync, _copies.Hints, _copies.Lagging, _copies.Stable);
         _fetcher = new SlotFetcher(context, data.ReplicaWrites, _copies.SlotSync, _copies.Outdated);
@@ -51,6 +52,8 @@ internal sealed class RepairPart
     public ReadinessWait Readiness { get; }
 
     public AbsenceProbe AbsenceProbe { get; }
+
+    public CutLinks CutLinks { get; }
 
     public AntiEntropy AntiEntropy { get; }
 

@@ -32,6 +32,7 @@ internal sealed class GossipLoop : IMembership
     private readonly ViewPublisher _views;
     private readonly ConcurrentDictionary<NodeName, long> _heard = new();
     private readonly PushPullCoalescer _exchanges;
+    private readonly TaskCompletionSource _dialled = new();
     private readonly TaskCompletionSource _met = new();
     private readonly TaskCompletionSource _joined = new();
     private readonly ITimer _timer;
@@ -59,6 +60,7 @@ internal sealed class GossipLoop : IMembership
         _seedConnector = new SeedConnector(seeds, time, logger);
         _vacancy = new SeedVacancy(time);
         _exchanges = new PushPullCoalescer(time, ExchangeOnceAsync);
+        Trial = new NewcomerTrial(RequestAsync, Dial, _timing, time, logger);
         _timer = time.CreateDetachedTimer(static loop => ((GossipLoop)loop!).Tick(), this);
 
         transport.Broken += Broke;
@@ -78,7 +80,11 @@ internal sealed class GossipLoop : IMembership
         remove => _seedConnector.Answered -= value;
     }
 
+    public event Action<NodeName>? ReachedOnlyByHelper;
+
     public MembershipView View => _views.Current;
+
+    public NewcomerTrial Trial { get; }
 
     public string? SeedSource => _seedConnector.SourceName;
 
@@ -119,25 +125,26 @@ internal sealed class GossipLoop : IMembership
     /// <item>no other node is at any of the seeds' addresses, and this node is a server;</item>
     /// <item>the join timeout is over.</item>
     /// </list>
-    /// The node keeps looking for its seeds in the background.
+    /// The node keeps looking for its seeds in the background. It does not complete while the <see cref="Trial"/> holds the node back.
     /// </summary>
     public async Task JoinAsync(CancellationToken cancellationToken)
     {
-        var over = Task.WhenAny(_joined.Task, LookRoundAsync(), Delay(_settings.JoinTimeout));
+        var found = Task.WhenAny(_joined.Task, LookRoundAsync());
+        Trial.AwaitFirstDial(_dialled.Task);
         Step(_ => _isStarted = true);
-        do
+        await SearchAsync(found, cancellationToken).ConfigureAwait(false);
+        var isRepeatDue = await Trial.TryAwaitVerdictsAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
+        while (!found.IsCompleted && (isRepeatDue || Trial.Problem is not null))
         {
-            var dialled = DialSeedsAsync(cancellationToken);
-            await Task.WhenAny(over, dialled).ConfigureAwait(false);
-            cancellationToken.ThrowIfCancellationRequested();
-            if (over.IsCompleted || (await dialled.ConfigureAwait(false) && !_settings.IsClient) || _met.Task.IsCompleted)
-            {
-                break;
-            }
+            await Task.WhenAny(found, Delay(TimeSpan.FromMilliseconds(_timing.ProbeTimeout))).ConfigureAwait(false);
+            await SearchAsync(found, cancellationToken).ConfigureAwait(false);
+            isRepeatDue = false;
+        }
 
-            await Task.WhenAny(over, Delay(TimeSpan.FromMilliseconds(_timing.ProbeTimeout))).ConfigureAwait(false);
-            cancellationToken.ThrowIfCancellationRequested();
-        } while (!over.IsCompleted);
+        if (!_settings.AwaitsAdmission)
+        {
+            Trial.End();
+        }
 
         // A client does not wait for the settle window. Every member must know the client before its first call, in order to send it tag
         // removals and pub/sub messages.
@@ -191,29 +198,10 @@ internal sealed class GossipLoop : IMembership
     public ValueTask ExchangeAsync(PeerAddress address, CancellationToken cancellationToken) =>
         _exchanges.ExchangeAsync(address, cancellationToken);
 
-    public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken)
-    {
-        if (request is IndirectProbeRequest indirect)
-        {
-            return ProbeForAsync(from, indirect);
-        }
-
-        PeerReply reply = NotAMember;
-        Step(now =>
-        {
-            if (_swim.IsTakingPart && _swim.MayAnswer(request))
-            {
-                reply = request switch
-                {
-                    ProbeRequest probe => _swim.Probed(from, probe, now),
-                    GossipRequest gossip => _swim.Gossiped(from, gossip, now),
-                    ExchangeRequest exchange => _swim.Exchanged(from, exchange, now),
-                    _ => new PeerFault(FaultKind.Unsupported, $"{request.GetType().Name} is not a membership message."),
-                };
-            }
-        });
-        return new ValueTask<PeerReply>(reply);
-    }
+    public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken) =>
+        Trial.IsOver || request is EchoRequest || (request is ExchangeRequest { Members: [] } && Trial.Problem is null)
+            ? AnswerAsync(from, request)
+            : AnswerAfterTrialAsync(from, request);
 
     /// <summary>Stops the loop at once. To the others this looks like a crash, unless <see cref="LeftAsync"/> was called before.</summary>
     [SuppressMessage(
@@ -235,6 +223,68 @@ internal sealed class GossipLoop : IMembership
         _stopping.Cancel();
         return default;
     }
+
+    private async ValueTask<PeerReply> AnswerAfterTrialAsync(NodeIdentity from, PeerRequest request)
+    {
+        if (await Trial.FindObstacleAsync().ConfigureAwait(false) is not { } obstacle)
+        {
+            return await AnswerAsync(from, request).ConfigureAwait(false);
+        }
+
+        // The seeds may not list the sender.
+        if (request is ExchangeRequest { Members: [var sender, ..] })
+        {
+            Dial(sender.Address);
+        }
+
+        return obstacle;
+    }
+
+    private ValueTask<PeerReply> AnswerAsync(NodeIdentity from, PeerRequest request)
+    {
+        if (request is IndirectProbeRequest indirect)
+        {
+            return ProbeForAsync(from, indirect);
+        }
+
+        PeerReply reply = NotAMember;
+        Step(now =>
+        {
+            if (_swim.IsTakingPart && _swim.MayAnswer(request))
+            {
+                reply = request switch
+                {
+                    ProbeRequest probe => _swim.Probed(from, probe, now),
+                    GossipRequest gossip => _swim.Gossiped(from, gossip, now),
+                    ExchangeRequest exchange => _swim.Exchanged(from, exchange, now),
+                    EchoRequest echo => Trial.Answer(from, echo, View),
+                    _ => new PeerFault(FaultKind.Unsupported, $"{request.GetType().Name} is not a membership message."),
+                };
+            }
+        });
+        return new ValueTask<PeerReply>(reply);
+    }
+
+    /// <summary>Dials the seeds until the cluster is found, nobody is there, or the join timeout is over.</summary>
+    private async Task SearchAsync(Task found, CancellationToken cancellationToken)
+    {
+        var over = Task.WhenAny(found, Delay(_settings.JoinTimeout));
+        do
+        {
+            var dialled = DialSeedsAsync(cancellationToken);
+            await Task.WhenAny(over, dialled).ConfigureAwait(false);
+            cancellationToken.ThrowIfCancellationRequested();
+            if (over.IsCompleted || (await dialled.ConfigureAwait(false) && !_settings.IsClient) || _met.Task.IsCompleted)
+            {
+                break;
+            }
+
+            await Task.WhenAny(over, Delay(TimeSpan.FromMilliseconds(_timing.ProbeTimeout))).ConfigureAwait(false);
+            cancellationToken.ThrowIfCancellationRequested();
+        } while (!over.IsCompleted);
+    }
+
+    private void Dial(PeerAddress address) => _ = LogFailureAsync(ExchangeAsync(address, _stopping.Token).AsTask());
 
     private void Tick()
     {
@@ -324,6 +374,7 @@ internal sealed class GossipLoop : IMembership
 
         _log.Write(actions, self, isJoining);
         _views.Raise();
+        actions.ReachedOnlyByHelper.ForEach(name => ReachedOnlyByHelper?.Invoke(name));
         foreach (var send in actions.Sends)
         {
             _ = LogFailureAsync(SendAsync(send));
@@ -331,6 +382,7 @@ internal sealed class GossipLoop : IMembership
 
         if (hasMet)
         {
+            Trial.End();
             _met.TrySetResult();
         }
 
@@ -357,18 +409,18 @@ internal sealed class GossipLoop : IMembership
         _incarnations.UnionWith(view.Members.Select(static member => (member.Record.Identity, member.Address)));
     }
 
-    /// <summary>Completes one probe timeout after the first member was found, so that the other seeds have had time to reply.</summary>
+    /// <summary>Completes when a member was found, and the other seeds have had time to reply.</summary>
     private async Task LookRoundAsync()
     {
         await _met.Task.ConfigureAwait(false);
-        await Delay(TimeSpan.FromMilliseconds(_timing.ProbeTimeout)).ConfigureAwait(false);
+        await Task.WhenAny(Trial.WaitForSeedsAsync()).ConfigureAwait(false);
     }
 
     private async Task<PeerReply> SendAsync(SwimRequest send)
     {
-        if (send.Kind == SendKind.Exchange && !_met.Task.IsCompleted && (_settings.OwnAddress is not null || !_settings.IsNamedByAddress))
+        if (send.Kind == SendKind.Exchange && !_met.Task.IsCompleted)
         {
-            if (await IntroduceAsync(send).ConfigureAwait(false) is { } obstacle)
+            if ((await Trial.TestAsync(send.To).ConfigureAwait(false) ?? await IntroduceAsync(send).ConfigureAwait(false)) is { } obstacle)
             {
                 Step(now => _swim.Replied(send, obstacle, now));
                 return obstacle;
@@ -395,7 +447,9 @@ internal sealed class GossipLoop : IMembership
             sends = _swim.IsTakingPart ? _swim.Dial(seeds.Addresses, now) : [];
             _settings.OwnAddress?.BeginRound();
         });
-        var replies = await Task.WhenAll(sends.Select(SendAsync)).ConfigureAwait(false);
+        var replying = Task.WhenAll(sends.Select(SendAsync));
+        _dialled.TrySetResult();
+        var replies = await replying.ConfigureAwait(false);
         Step(_ => _settings.OwnAddress?.EndRound());
         var isNoOtherNodeThere = seeds.IsComplete;
         Step(_ => isNoOtherNodeThere &= !_swim.HasOthers);
@@ -420,6 +474,11 @@ internal sealed class GossipLoop : IMembership
     /// </summary>
     private async Task<PeerFault?> IntroduceAsync(SwimRequest exchange)
     {
+        if (_met.Task.IsCompleted || _settings is { OwnAddress: null, IsNamedByAddress: true })
+        {
+            return null;
+        }
+
         var members = await RequestAsync(exchange with { Request = new ExchangeRequest([]) }).ConfigureAwait(false);
         if (members is PeerFault fault)
         {
@@ -483,20 +542,21 @@ internal sealed class GossipLoop : IMembership
         return reply;
     }
 
+    private Task<PeerReply> RequestAsync(SwimRequest send) =>
+        RequestAsync(send.To, send.Request, TimeSpan.FromMilliseconds(send.TimeoutMilliseconds));
+
     /// <summary>Sends a request. Every failure becomes a <see cref="PeerFault"/>.</summary>
     [SuppressMessage(
         "Design",
         "CA1031:Do not catch general exception types",
         Justification = "A peer's fault, or a transport's, must not stop the loop."
     )]
-    private async Task<PeerReply> RequestAsync(SwimRequest send)
+    private async Task<PeerReply> RequestAsync(PeerAddress to, PeerRequest request, TimeSpan timeout)
     {
         try
         {
             _stopping.Token.ThrowIfCancellationRequested();
-            return await _transport
-                .SendAsync(send.To, send.Request, TimeSpan.FromMilliseconds(send.TimeoutMilliseconds), _stopping.Token)
-                .ConfigureAwait(false);
+            return await _transport.SendAsync(to, request, timeout, _stopping.Token).ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is OperationCanceledException || _isStopped)
         {

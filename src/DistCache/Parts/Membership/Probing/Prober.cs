@@ -195,6 +195,7 @@ internal sealed class Prober(
             probe.HelpersRefused += answer.Refused ? 1 : 0;
             if (answer.Reached)
             {
+                actions.ReachedOnlyByHelper.Add(probe.Target.Name);
                 Acknowledge(probe);
             }
 

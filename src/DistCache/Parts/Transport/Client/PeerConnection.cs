@@ -163,7 +163,7 @@ internal sealed class PeerConnection(
                 return end;
             }
 
-            if (call.Request is ExchangeRequest && _stream is null && lateRefusal.IsExpected)
+            if (call.Request is ExchangeRequest or EchoRequest && _stream is null && lateRefusal.IsExpected)
             {
                 // Seeds are asked too rarely for a remembered refusal, so their requests wait for the end of the dial.
                 call.Deadline = Math.Max(call.Deadline, context.DeadlineAfter(TransportLimits.HandshakeTimeout, TimeSpan.Zero));

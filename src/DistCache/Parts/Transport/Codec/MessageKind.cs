@@ -49,6 +49,8 @@ internal enum MessageKind : uint
     Gossip = 36,
     Exchange = 38,
     ExchangeReply = 39,
+    Echo = 40,
+    EchoReply = 41,
 
     // TakeoverFormats
     SlotInventory = 48,

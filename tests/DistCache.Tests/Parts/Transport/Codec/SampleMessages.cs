@@ -151,6 +151,7 @@ internal static class SampleMessages
         yield return new SuspendRequest(Identity, IsRenewal: true);
         yield return new MissedWritesRequest(Identity);
         yield return SkipUsesRequest.Instance;
+        yield return new EchoRequest(PaddingBytes: 100);
         yield return new FinishWritesRequest("source", ["key", "schlüssel"]);
         var patch = new ValuePatch(Version, [new Splice(7, 3, "new"u8.ToArray()), new Splice(300, 20, default)]);
         var change = new CompareAndSetRequest(Entry.Key, AtomicCondition.Version, Version, false, false, Entry.Remaining, default, Table);
@@ -321,6 +322,7 @@ internal static class SampleMessages
         yield return new LeaseReply(1, 2, 3, 166) { RegisteredMilliseconds = 120_000 };
         yield return new RevokeReply(int.MaxValue);
         yield return new SkipUsesReply(IsAllowed: true);
+        yield return new EchoReply(PaddingBytes: 100, IsMember: false, GoesFirst: true, [Address, Address]);
         yield return new LastNumbersReply(Identity, 1, 2) { OwnsNoEntries = true };
     }
 

@@ -46,5 +46,27 @@ internal static class MembershipFormats
             write: (ref writer, reply) => writer.Write(reply.Members),
             read: (ref reader) => new(Members: reader.ReadMembers())
         ),
+        MessageFormat.Request<EchoRequest>(
+            MessageKind.Echo,
+            answeredBy: MessageKind.EchoReply,
+            write: (ref writer, request) => writer.Write(new byte[request.PaddingBytes]),
+            read: (ref reader) => new(PaddingBytes: reader.ReadBytes(EchoRequest.MaximumPaddingBytes).Length)
+        ),
+        MessageFormat.Reply<EchoReply>(
+            MessageKind.EchoReply,
+            write: (ref writer, reply) =>
+                writer
+                    .Write(new byte[reply.PaddingBytes])
+                    .Write(reply.IsMember)
+                    .Write(reply.GoesFirst)
+                    .List(reply.Others, (ref writer, address) => writer.Write(address)),
+            read: (ref reader) =>
+                new(
+                    PaddingBytes: reader.ReadBytes(EchoRequest.MaximumPaddingBytes).Length,
+                    IsMember: reader.ReadBoolean(),
+                    GoesFirst: reader.ReadBoolean(),
+                    Others: reader.ReadList(ElementCodec.ReadAddress, EchoReply.MaximumOthers)
+                )
+        ),
     ];
 }
