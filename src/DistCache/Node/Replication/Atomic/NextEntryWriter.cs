@@ -138,7 +138,7 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
     private bool MissesOwner(RoutingSnapshot routing, PresentEntry present) =>
         present.PrecedingOwner is null && context.Routing.HasOwnerReturned(routing, present.Slot);
 
-    private static StoreOutcome EndBeforeStoring(PresentEntry present, EntryVersion version, ReplicaWriter copies)
+    private static StoreOutcome EndBeforeStoring(PresentEntry present, EntryVersion version, AtomicReplicaWriter copies)
     {
         // Only the owners have changed, and no node has the entry. So the caller may still be rejected, and ask the new leader.
         if (present.PrecedingOwner is null && !present.HasAbandonedAttempts)
@@ -163,7 +163,7 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
         RoutingSnapshot routing,
         PresentEntry present,
         EntryVersion version,
-        ReplicaWriter copies,
+        AtomicReplicaWriter copies,
         Task nearCopiesDropped
     )
     {

@@ -25,7 +25,7 @@ internal sealed class CommitCopies : IDisposable
     }
 
     /// <summary>The writer of each entry.</summary>
-    public List<ReplicaWriter> Writers { get; }
+    public List<AtomicReplicaWriter> Writers { get; }
 
     public void Send()
     {

@@ -101,7 +101,7 @@ internal sealed class CommitWriter(
         return false;
     }
 
-    private async Task<bool> WaitAsync(CommitWrite write, ReplicaWriter copies, RoutingSnapshot routing)
+    private async Task<bool> WaitAsync(CommitWrite write, AtomicReplicaWriter copies, RoutingSnapshot routing)
     {
         copies.Bypassed = write.Present.Bypassed;
         var needed = () => entryWriter.CopiesNeeded(write.Entry.Key.Span, routing);
@@ -116,7 +116,7 @@ internal sealed class CommitWriter(
     }
 
     /// <summary>A write that only a replica has gets a version above the commit's, or repair would replace the write.</summary>
-    private async Task<bool> KeepRacingWriteAsync(CommitWrite write, ReplicaWriter copies, RoutingSnapshot routing)
+    private async Task<bool> KeepRacingWriteAsync(CommitWrite write, AtomicReplicaWriter copies, RoutingSnapshot routing)
     {
         var (present, version) = (write.Present, write.Entry.Version);
         if (copies.Newer > version || IsReplacedHere())

@@ -357,7 +357,6 @@ internal sealed class ReplicaWriteHandler(
                 request.Remove ? EntryFlags.Tombstone : EntryFlags.None,
                 request.Value
             ),
-            madeFrom: null,
             routing,
             left
         );
@@ -449,25 +448,29 @@ internal sealed class ReplicaWriteHandler(
         return answering < needed && IsUnderWay(entry) && !routing.IsAtomicWrite(held);
     }
 
-    /// <summary>Prepares the copies of an entry that this node coordinates. The entry's bytes are copied.</summary>
+    /// <summary>Prepares the copies of an atomic operation that this node leads. The entry's bytes are copied.</summary>
     /// <param name="entry">The entry.</param>
-    /// <param name="madeFrom">For an atomic operation, the version from which the entry was computed.</param>
+    /// <param name="madeFrom">The version from which the entry was computed.</param>
     /// <param name="routing">The routing in which this node owns the entry.</param>
     /// <param name="limit">How long a caller waits for the copies.</param>
-    /// <param name="patch">For an atomic operation, the value as a patch.</param>
-    public ReplicaWriter WriterOf(
+    /// <param name="patch">The value as a patch.</param>
+    public AtomicReplicaWriter WriterOf(
         EntryRecord entry,
-        EntryVersion? madeFrom,
+        EntryVersion madeFrom,
         RoutingSnapshot routing,
         TimeSpan limit,
         ValuePatch? patch = null
-    )
+    ) => new(context, Copy(entry, out var buffer), buffer, madeFrom, routing, limit, stalled, hints, Overtaken) { Patch = patch?.Copy() };
+
+    private ReplicaWriter WriterOf(EntryRecord entry, RoutingSnapshot routing, TimeSpan limit) =>
+        new(context, Copy(entry, out var buffer), buffer, routing, limit, stalled, hints);
+
+    private static EntryRecord Copy(EntryRecord entry, out byte[] buffer)
     {
-        var buffer = ValueBufferPool.Rent(entry.Key.Length + entry.Value.Length);
+        buffer = ValueBufferPool.Rent(entry.Key.Length + entry.Value.Length);
         entry.Key.CopyTo(buffer);
         entry.Value.CopyTo(buffer.AsMemory(entry.Key.Length));
-        var copy = entry with { Key = buffer.AsMemory(0, entry.Key.Length), Value = buffer.AsMemory(entry.Key.Length, entry.Value.Length) };
-        return new ReplicaWriter(context, copy, buffer, madeFrom, routing, limit, stalled, hints, Overtaken) { Patch = patch?.Copy() };
+        return entry with { Key = buffer.AsMemory(0, entry.Key.Length), Value = buffer.AsMemory(entry.Key.Length, entry.Value.Length) };
     }
 
     /// <summary>

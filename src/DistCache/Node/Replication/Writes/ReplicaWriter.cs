@@ -7,83 +7,48 @@ using DistCache.Routing;
 
 namespace DistCache.Replication;
 
-/// <summary>Delivers a copy in another message than its own, and returns the reply to the copy.</summary>
-/// <param name="to">The receiver.</param>
-/// <param name="copy">The copy's own message.</param>
-/// <param name="send">Sends a message to the receiver.</param>
-internal delegate Task<PeerReply> CopyCarrier(Member to, PeerRequest copy, Func<PeerRequest, Task<PeerReply>> send);
-
 /// <summary>
 /// Sends the copies of one entry that this node coordinates, and counts them. All owners get theirs at once. If one does not store its
 /// copy, this node keeps a hint for it (<see cref="HintedHandoff"/>), and the next temporary replica takes its place.
 /// </summary>
 /// <remarks>
 /// Only one caller at a time. After <see cref="Dispose"/> the copies that are still under way are completed in the background.
+/// <see cref="AtomicReplicaWriter"/> adds the rules for the result of an atomic operation.
 /// </remarks>
 /// <param name="context">What the classes of the node share.</param>
 /// <param name="entry">The entry, in the buffer.</param>
 /// <param name="buffer">The pooled buffer. A slow replica may read it after the acknowledgement.</param>
-/// <param name="madeFrom">
-/// For an atomic operation, the version from which the entry was computed. A member rejects its copy if it has another node's later
-/// version.
-/// </param>
 /// <param name="routing">The routing in which this node owns the entry.</param>
 /// <param name="limit">How long a caller waits for the copies, apart from those that are sent again.</param>
 /// <param name="stalled">Ends the wait for an owner that is stalled.</param>
 /// <param name="hints">Keeps the hints.</param>
-/// <param name="overtaken">Knows which plain writes an atomic operation may replace.</param>
-internal sealed class ReplicaWriter(
+internal class ReplicaWriter(
     NodeContext context,
     EntryRecord entry,
     byte[] buffer,
-    EntryVersion? madeFrom,
     RoutingSnapshot routing,
     TimeSpan limit,
     StalledOwners stalled,
-    HintedHandoff hints,
-    OvertakenWrites overtaken
+    HintedHandoff hints
 ) : IDisposable
 {
-    private readonly long _startedAt = context.Time.GetTimestamp();
     private readonly IEnumerator<Member> _temporaryReplicas = TemporaryReplicas(routing, Slot.Of(entry.Key.Span), context.PeerClient)
         .GetEnumerator();
-    private readonly List<(Copy Copy, Task<PeerReply> Reply)> _sending = [];
     private readonly List<Member> _ahead = [];
     private readonly List<Member> _upToDate = [];
-
-    /// <summary>The members that have rejected their copy, or could not be reached. Another copy would not help.</summary>
-    private List<Member>? _hopeless;
-    private CopyCarrier? _carrier;
     private bool _wasRefused;
-
-    /// <summary>The resent copies that temporary replicas have stored. They count once no owner can report another leader.</summary>
-    private int _unconfirmed;
 
     /// <summary>The entry, until <see cref="Dispose"/>.</summary>
     public EntryRecord Entry => entry;
 
-    /// <summary>
-    /// For an atomic operation, the value as a patch. An owner gets it instead of the value, and the value if it rejects the patch.
-    /// </summary>
-    public ValuePatch? Patch { get; init; }
-
-    /// <summary>The owners whose own atomic operations do not count: see <see cref="PresentEntry.Bypassed"/>.</summary>
-    public IReadOnlyList<NodeName> Bypassed { private get; set; } = [];
-
     /// <summary>The members that have stored this version, including this node.</summary>
-    public int Stored { get; private set; } = 1;
+    public int Stored { get; protected set; } = 1;
 
     /// <summary>The members that have a later version.</summary>
     public IReadOnlyList<Member> Ahead => _ahead;
 
-    /// <summary>The highest version that one of these members or the <see cref="Rival"/> has; default if there is none.</summary>
+    /// <summary>The highest version that one of these members has reported; default if there is none.</summary>
     public EntryVersion Newer { get; private set; }
-
-    /// <summary>
-    /// A member that has answered a resent copy with a later version, so another leader may have taken over. A temporary replica knows
-    /// nothing of that, so its copy no longer counts.
-    /// </summary>
-    public Member? Rival { get; private set; }
 
     /// <summary>A member did not answer, so it is unknown whether it stored its copy.</summary>
     public bool HasFailed { get; private set; }
@@ -93,6 +58,15 @@ internal sealed class ReplicaWriter(
 
     /// <summary>The first node that did not store its copy, and why; null if all have stored theirs so far.</summary>
     public string? Cause { get; private set; }
+
+    protected NodeContext Context => context;
+
+    protected RoutingSnapshot Routing => routing;
+
+    protected long StartedAt { get; } = context.Time.GetTimestamp();
+
+    /// <summary>The copies that are under way, the oldest first.</summary>
+    protected List<(Copy Copy, Task<PeerReply> Reply)> Sending { get; } = [];
 
     /// <summary>Says which node did not store its copy, and why.</summary>
     public static string CauseOf(Member member, PeerReply reply) =>
@@ -122,8 +96,7 @@ internal sealed class ReplicaWriter(
             }
             else if (owner != except && context.PeerClient.IsUsable(owner) && !(skipsEarlier && isBeforeSelf))
             {
-                var isPatch = Patch is not null && context.PeerClient.FeaturesOf(owner)?.HasFlag(PeerFeatures.Patches) == true;
-                Send(new Copy(owner, IsAwaited: isBeforeSelf, IsReplaceable: true, IsPatch: isPatch));
+                SendToUsableOwner(new Copy(owner, IsAwaited: isBeforeSelf, IsReplaceable: true));
             }
             else if (owner != except)
             {
@@ -157,57 +130,19 @@ internal sealed class ReplicaWriter(
         }
     }
 
-    /// <summary>As <see cref="SendToOwners"/>, but the carrier delivers each member's first copy.</summary>
-    public void SendToOwnersBy(CopyCarrier carrier)
-    {
-        _carrier = carrier;
-        SendToOwners();
-    }
-
-    /// <summary>
-    /// Sends a copy to a member that need not own the slot. If that fails, no temporary replica takes the member's place.
-    /// </summary>
-    public void SendToHolder(Member holder) => Send(new Copy(holder, IsTemporary: true));
-
-    /// <summary>
-    /// Completes when <paramref name="needed"/> members have this version or a later one, or when no copy is in flight any more. For an
-    /// atomic operation the wait also ends when a member reports a later version, since the operation must be recomputed on top of that
-    /// version.
-    /// </summary>
+    /// <summary>Completes when <paramref name="needed"/> members have this version or a later one, or no copy is in flight.</summary>
     public async ValueTask WaitAsync(int needed)
     {
-        while (_sending.Count > 0 && !IsEnough(needed))
+        while (Sending.Count > 0 && (Stored + _ahead.Count < needed || Sending.Exists(static sending => sending.Copy.IsAwaited)))
         {
             await TakeReplyAsync().ConfigureAwait(false);
-        }
-    }
-
-    /// <summary>
-    /// Waits as <see cref="WaitAsync"/> does, and then sends the entry again to slow members while too few have stored it. The caller of an
-    /// atomic operation cannot retry, so giving up would leave the outcome unknown.
-    /// </summary>
-    /// <param name="needed">Returns the number of copies, which falls when members are suspected.</param>
-    /// <param name="only">The only member whose copy counts; null for any.</param>
-    public async ValueTask WaitForSlowMembersAsync(Func<int> needed, Member? only = null)
-    {
-        while (!IsEnough(needed()) && (_sending.Count > 0 || TryResend(needed(), only)))
-        {
-            if (!_sending[0].Copy.IsResent || await context.SlowPeers.EndsSoonAsync(WhenAnyReplies()).ConfigureAwait(false))
-            {
-                await TakeReplyAsync().ConfigureAwait(false);
-            }
-
-            if (Rival is null && _ahead.Count == 0 && _sending.TrueForAll(static sending => sending.Copy.IsTemporary))
-            {
-                (Stored, _unconfirmed) = (Stored + _unconfirmed, 0);
-            }
         }
     }
 
     /// <summary>Completes when no copy is in flight any more.</summary>
     public async ValueTask WaitForAllAsync()
     {
-        while (_sending.Count > 0)
+        while (Sending.Count > 0)
         {
             await TakeReplyAsync().ConfigureAwait(false);
         }
@@ -227,70 +162,30 @@ internal sealed class ReplicaWriter(
         }
     }
 
-    private bool IsEnough(int needed) =>
-        madeFrom is null
-            ? Stored + _ahead.Count >= needed && !_sending.Exists(static sending => sending.Copy.IsAwaited)
-            : Stored >= needed || _ahead.Count > 0;
+    protected Task<Task<PeerReply>> WhenAnyReplies() => Task.WhenAny(Sending.Select(static sending => sending.Reply));
 
-    private bool TryResend(int count, Member? only)
-    {
-        var slot = Slot.Of(entry.Key.Span);
-        var owners = routing.SlotMap.Owners(slot).ToArray().Select(index => routing[index]).ToList();
-        var slow = (only is null ? owners.Concat(TemporaryReplicas(routing, slot)) : [only]).Where(member =>
-            !routing.IsSelf(member)
-            && !HasReached(member)
-            && _hopeless?.Contains(member) != true
-            && context.SlowPeers.MayAnswer(member.Record.Identity, _startedAt)
-        );
-        foreach (var member in TimeLeftForSlowMembers > TimeSpan.Zero && Rival is null ? slow.Take(count) : [])
-        {
-            Send(new Copy(member, IsTemporary: !owners.Contains(member), HasHint: true, IsResent: true));
-        }
-
-        return _sending.Count > 0;
-    }
-
-    private Task<Task<PeerReply>> WhenAnyReplies() => Task.WhenAny(_sending.Select(static sending => sending.Reply));
-
-    private async ValueTask TakeReplyAsync()
+    protected async ValueTask TakeReplyAsync()
     {
         var ended = await WhenAnyReplies().ConfigureAwait(false);
-        var copy = _sending.Find(sending => sending.Reply == ended).Copy;
-        _sending.Remove((copy, ended));
-        var reply = await ended.ConfigureAwait(false);
+        var copy = Sending.Find(sending => sending.Reply == ended).Copy;
+        Sending.Remove((copy, ended));
+        Take(copy, await ended.ConfigureAwait(false));
+    }
+
+    protected virtual void Take(Copy copy, PeerReply reply)
+    {
         switch (reply)
         {
-            case ReplicateReply { Outcome: ReplicateOutcome.Applied } when copy is { IsResent: true, IsTemporary: true }:
-                _unconfirmed++;
-                _upToDate.Add(copy.To);
-                break;
             case ReplicateReply { Outcome: ReplicateOutcome.Applied }:
                 Stored++;
-                _upToDate.Add(copy.To);
-                break;
-            case ReplicateReply { Outcome: ReplicateOutcome.Refused } or PeerFault { Kind: FaultKind.Unsupported } when copy.IsPatch:
-                Send(copy with { IsPatch = false });
-                break;
-            case ReplicateReply { Outcome: ReplicateOutcome.Older } older
-                when Bypassed.Contains(copy.To.Name) && routing.IsAtomicWrite(older.Held):
-                context.SlowPeers.NoteRunning(copy.To.Name);
-                (_hopeless ??= []).Add(copy.To);
-                AddHint(copy.To);
-                break;
-            case ReplicateReply { Outcome: ReplicateOutcome.Older } older when MayReplace(copy, older.Held):
-                Send(copy with { Replaces = older.Held });
-                break;
-            case ReplicateReply { Outcome: ReplicateOutcome.Older } older when copy.IsResent && older.Held > entry.Version:
-                // That version may have been computed from the first copy. Computing the operation again would then apply it twice.
-                Rival = copy.To;
-                Newer = older.Held > Newer ? older.Held : Newer;
+                NoteReached(copy.To);
                 break;
             case ReplicateReply { Outcome: ReplicateOutcome.Older } older:
                 _ahead.Add(copy.To);
-                Newer = older.Held > Newer ? older.Held : Newer;
+                NoteNewer(older.Held);
                 if (older.Held > entry.Version)
                 {
-                    _upToDate.Add(copy.To);
+                    NoteReached(copy.To);
                 }
 
                 break;
@@ -303,35 +198,56 @@ internal sealed class ReplicaWriter(
                 PassOver(copy.To);
                 break;
             default:
-                HasFailed |= reply is PeerFault;
-                _wasRefused |= reply is not PeerFault;
-                Cause ??= CauseOf(copy.To, reply);
-                if (reply is not PeerFault { Kind: FaultKind.TimedOut, IsUnsent: false })
-                {
-                    (_hopeless ??= []).Add(copy.To);
-                }
-
-                if (!copy.HasHint && (!copy.IsTemporary || routing.TemporaryReplicas(Slot.Of(entry.Key.Span)).Contains(copy.To)))
-                {
-                    AddHint(copy.To);
-                }
-
-                if (copy.IsReplaceable)
-                {
-                    SendToTemporaryReplica();
-                }
-
+                TakeFailure(copy, reply);
                 break;
         }
     }
 
-    /// <summary>An atomic operation may replace a plain write that its primary has rejected: the writer will write again.</summary>
-    private bool MayReplace(Copy copy, EntryVersion held) =>
-        madeFrom is not null
-        && held < entry.Version
-        && held != (copy.Replaces ?? madeFrom)
-        && !KeySpaces.Has(entry.Key.Span, KeyTraits.AtomicOnly)
-        && !overtaken.TryInclude(held);
+    protected virtual void TakeFailure(Copy copy, PeerReply reply)
+    {
+        HasFailed |= reply is PeerFault;
+        _wasRefused |= reply is not PeerFault;
+        Cause ??= CauseOf(copy.To, reply);
+        if (!copy.HasHint && (!copy.IsTemporary || routing.TemporaryReplicas(Slot.Of(entry.Key.Span)).Contains(copy.To)))
+        {
+            AddHint(copy.To);
+        }
+
+        if (copy.IsReplaceable)
+        {
+            SendToTemporaryReplica();
+        }
+    }
+
+    protected void NoteReached(Member member) => _upToDate.Add(member);
+
+    protected void NoteNewer(EntryVersion held) => Newer = held > Newer ? held : Newer;
+
+    protected virtual void SendToUsableOwner(Copy copy) => Send(copy);
+
+    protected void Send(Copy copy) => Sending.Add((copy, DeliverAsync(copy)));
+
+    protected virtual Task<PeerReply> DeliverAsync(Copy copy) =>
+        SendAsync(
+            copy,
+            new ReplicateRequest(entry, routing.SlotMap.Hash, copy.IsTemporary),
+            context.Replication.Timeouts.ForValue(entry.Value.Length)
+        );
+
+    protected Task<PeerReply> SendAsync(Copy copy, PeerRequest request, Timeouts timeouts)
+    {
+        var timeout = TimeLeft is var left && left < timeouts.ReplicaReply ? left : timeouts.ReplicaReply;
+        var sending = copy is { IsReplaceable: true, IsTemporary: false }
+            ? stalled.SendAsync(copy.To, request, routing, timeout, CancellationToken.None)
+            : context.PeerClient.SendAsync(copy.To, request, routing, timeout, CancellationToken.None).AsTask();
+
+        if (request.Channel == PeerChannel.Bulk)
+        {
+            AskMeanwhileAsync(copy.To, sending).Forget();
+        }
+
+        return sending;
+    }
 
     /// <summary>
     /// The hint keeps the owner suspended until it has the entry. The owner still gets a copy, for which the write waits only if no
@@ -350,51 +266,6 @@ internal sealed class ReplicaWriter(
         {
             Send(new Copy(_temporaryReplicas.Current, IsTemporary: true, IsReplaceable: true));
         }
-    }
-
-    private void Send(Copy copy)
-    {
-        PeerRequest request = madeFrom is { } source
-            ? new AtomicCopyRequest(entry, copy.Replaces ?? source, routing.SlotMap.Hash, copy.IsTemporary)
-            : new ReplicateRequest(entry, routing.SlotMap.Hash, copy.IsTemporary);
-
-        if (copy.IsPatch)
-        {
-            request = new PatchCopyRequest(
-                (AtomicCopyRequest)request with
-                {
-                    Entry = entry with { Value = default },
-                },
-                Patch!,
-                entry.Value.Length
-            );
-        }
-
-        _sending.Add((copy, _carrier is null || copy.Replaces is not null ? SendAsync(copy, request) : CarryAsync(copy, request)));
-    }
-
-    private Task<PeerReply> CarryAsync(Copy copy, PeerRequest request) => _carrier!(copy.To, request, message => SendAsync(copy, message));
-
-    private Task<PeerReply> SendAsync(Copy copy, PeerRequest request)
-    {
-        var timeouts = context.Replication.Timeouts.ForValue(request is CommitCopyRequest all ? all.Size.Weight : entry.Value.Length);
-        var (timeout, left) = copy.IsResent ? (timeouts.Operation, TimeLeftForSlowMembers) : (timeouts.ReplicaReply, TimeLeft);
-        timeout = left < timeout ? left : timeout;
-        if (copy.IsResent)
-        {
-            return context.SlowPeers.SendAsync(copy.To, request, routing, TimeSpan.Zero, timeout, CancellationToken.None);
-        }
-
-        var sending = copy is { IsReplaceable: true, IsTemporary: false }
-            ? stalled.SendAsync(copy.To, request, routing, timeout, CancellationToken.None)
-            : context.PeerClient.SendAsync(copy.To, request, routing, timeout, CancellationToken.None).AsTask();
-
-        if (request.Channel == PeerChannel.Bulk)
-        {
-            AskMeanwhileAsync(copy.To, sending).Forget();
-        }
-
-        return sending;
     }
 
     /// <summary>
@@ -418,7 +289,7 @@ internal sealed class ReplicaWriter(
         }
     }
 
-    private void AddHint(Member owner)
+    protected void AddHint(Member owner)
     {
         // Loose copies would use up the hints of the application's entries. The next atomic operation, or anti-entropy, repairs them.
         if (!KeySpaces.Has(entry.Key.Span, KeyTraits.LooseCopies))
@@ -428,14 +299,12 @@ internal sealed class ReplicaWriter(
     }
 
     /// <summary>The time that is left for another copy, without the extra time that a large one may take.</summary>
-    private TimeSpan TimeLeft => limit - context.Time.GetElapsedTime(_startedAt) - PeerLimits.TimeFor(entry.Value.Length);
-
-    private TimeSpan TimeLeftForSlowMembers => context.Replication.Timeouts.SlowPeerWait - context.Time.GetElapsedTime(_startedAt);
+    private TimeSpan TimeLeft => limit - context.Time.GetElapsedTime(StartedAt) - PeerLimits.TimeFor(entry.Value.Length);
 
     /// <summary>
     /// The nodes that can become temporary replicas, best first: other members in the slot map, then those that wait to enter it.
     /// </summary>
-    private static IEnumerable<Member> TemporaryReplicas(RoutingSnapshot routing, Slot slot, PeerClient? onlyUsable = null)
+    protected static IEnumerable<Member> TemporaryReplicas(RoutingSnapshot routing, Slot slot, PeerClient? onlyUsable = null)
     {
         foreach (var index in routing.SlotMap.Successors(slot))
         {
@@ -460,18 +329,6 @@ internal sealed class ReplicaWriter(
     /// briefly. So the write is not acknowledged until this owner has stored or rejected its copy.
     /// </param>
     /// <param name="IsReplaceable">If the receiver does not store its copy, a temporary replica gets one.</param>
-    /// <param name="Replaces">For an atomic operation, the version of the write that the operation may replace at the receiver.</param>
-    /// <param name="IsPatch">The receiver gets the patch instead of the value.</param>
     /// <param name="HasHint">A hint for the receiver exists already.</param>
-    /// <param name="IsResent">The receiver is slow, and may have got an earlier copy.</param>
-    private sealed record Copy(
-        Member To,
-        bool IsTemporary = false,
-        bool IsAwaited = false,
-        bool IsReplaceable = false,
-        EntryVersion? Replaces = null,
-        bool IsPatch = false,
-        bool HasHint = false,
-        bool IsResent = false
-    );
+    protected record Copy(Member To, bool IsTemporary = false, bool IsAwaited = false, bool IsReplaceable = false, bool HasHint = false);
 }
