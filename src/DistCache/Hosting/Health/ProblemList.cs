@@ -16,8 +16,8 @@ internal sealed class ProblemList(NodeLife life, Admission? admission, ClusterPr
         {
             NodePhase.Starting when own.StartProgress is { } progress => [NotJoined($": it {progress}.")],
             NodePhase.Starting => [NotJoined(".")],
-            NodePhase.PortTaken => [NotJoined($": {life.PortProblem}")],
-            NodePhase.HeldBack => [NotJoined($": {life.TrialProblem}")],
+            NodePhase.PortTaken => [NotJoined($": {life.Obstacles.PortTaken?.Message}")],
+            NodePhase.HeldBack => [NotJoined($": {life.Obstacles.TrialProblem}")],
             NodePhase.Leaving => [NodeProblem.Unhealthy(ProblemIds.Leaving, "The node is leaving or has left.")],
             NodePhase.Replaced =>
             [

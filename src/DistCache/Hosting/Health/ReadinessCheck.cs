@@ -34,8 +34,8 @@ internal sealed class ReadinessCheck(NodeLife life, Admission? admission) : IHea
         var obstacle = phase switch
         {
             NodePhase.Starting => "The node has not joined yet.",
-            NodePhase.PortTaken => $"The node has no port: {life.PortProblem}",
-            NodePhase.HeldBack => $"The node has not joined: {life.TrialProblem}",
+            NodePhase.PortTaken => $"The node has no port: {life.Obstacles.PortTaken?.Message}",
+            NodePhase.HeldBack => $"The node has not joined: {life.Obstacles.TrialProblem}",
             NodePhase.Leaving => "The node is leaving or has left.",
             NodePhase.Replaced => "This service provider has no node: a provider with other settings has replaced it.",
             NodePhase.Unused => null,

@@ -1,7 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
 using DistCache.Engine;
-using DistCache.Guarding;
 
 namespace DistCache.Hosting;
 
@@ -32,37 +31,32 @@ internal sealed class NodeLife
     private readonly TaskCompletionSource _hasEnded = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Node _node;
     private readonly NodePlace _place;
-    private readonly IEnumerable<ConfiguredSection> _sections;
+    private readonly LocalCacheLog _localLog;
+    private readonly LifeSteps _steps = new();
     private readonly NodeExit _exit;
     private volatile NodePhase _phase;
     private volatile bool _isCacheMade;
-    private volatile Task _step = Task.CompletedTask;
     private bool _isHosted;
     private bool _hasFailed;
-    private volatile PortTakenException? _portTaken;
     private Task? _leave;
     private volatile bool _isGivenUp;
     private bool _isDisposed;
-    private bool _hasLoggedLocal;
 
     public NodeLife(Node node, NodePlace place, IEnumerable<ConfiguredSection> sections, Func<TimeSpan> readShutdownTimeout)
     {
         _exit = node.CreateExit(LeaveAsync, readShutdownTimeout);
-        (_node, _place, _sections) = (node, place, sections);
+        (_node, _place, _localLog, Obstacles) = (node, place, new(node, sections), new(node));
         _phase = node.HasStart ? NodePhase.Starting : NodePhase.Joined;
         CloseGate();
     }
 
-    public NodePhase Phase => _phase is var phase && phase == NodePhase.Starting && TrialProblem is not null ? NodePhase.HeldBack : phase;
+    public NodePhase Phase =>
+        _phase is var phase && phase == NodePhase.Starting && Obstacles.TrialProblem is not null ? NodePhase.HeldBack : phase;
 
-    /// <inheritdoc cref="Node.TrialProblem"/>
-    public string? TrialProblem => _node.TrialProblem;
+    public StartObstacles Obstacles { get; }
 
     /// <inheritdoc cref="Node.HasStart"/>
     public bool HasStart => _node.HasStart;
-
-    /// <summary>Names the ports that are in use, while the phase is <see cref="NodePhase.PortTaken"/>.</summary>
-    public string? PortProblem => _portTaken?.Message;
 
     /// <summary>The application, or a decorator, has resolved this cache.</summary>
     public bool IsCacheMade => _isCacheMade;
@@ -85,7 +79,7 @@ internal sealed class NodeLife
     {
         lock (_lock)
         {
-            if (!_step.IsCompleted || (_node.HasStart && _phase != NodePhase.Starting))
+            if (!_steps.Current.IsCompleted || (_node.HasStart && _phase != NodePhase.Starting))
             {
                 return;
             }
@@ -95,7 +89,7 @@ internal sealed class NodeLife
                 _phase = NodePhase.Unused;
             }
 
-            LogLocalOnce("the application uses another IDistributedCache");
+            _localLog.LogUnused();
         }
     }
 
@@ -108,9 +102,9 @@ internal sealed class NodeLife
     {
         try
         {
-            await UnlessHeldBackAsync(UseWithHostAsync()).ConfigureAwait(false);
+            await Obstacles.UnlessHeldBackAsync(UseWithHostAsync()).ConfigureAwait(false);
         }
-        catch (IOException exception) when (exception is PortTakenException or HeldBackException)
+        catch (IOException exception) when (StartObstacles.IsObstacle(exception))
         {
             // The node retries in the background.
         }
@@ -146,7 +140,7 @@ internal sealed class NodeLife
         try
         {
             await _ending.CancelAsync().ConfigureAwait(false);
-            await EndOf(_step).ConfigureAwait(false);
+            await LifeSteps.EndOf(_steps.Current).ConfigureAwait(false);
             await _node.LeaveAsync(limit, cancellationToken).ConfigureAwait(false);
         }
         finally
@@ -165,7 +159,7 @@ internal sealed class NodeLife
         try
         {
             // The node that replaces this node may be stopping this node at the same time.
-            await EndOf(_step).ConfigureAwait(false);
+            await LifeSteps.EndOf(_steps.Current).ConfigureAwait(false);
             await _node.StopAsync(limit).ConfigureAwait(false);
         }
         finally
@@ -200,7 +194,7 @@ internal sealed class NodeLife
     {
         try
         {
-            await UnlessHeldBackAsync(UseAsync()).ConfigureAwait(false);
+            await Obstacles.UnlessHeldBackAsync(UseAsync()).ConfigureAwait(false);
         }
         catch (NodeEndedException) when (_isGivenUp)
         {
@@ -211,18 +205,6 @@ internal sealed class NodeLife
         {
             throw Replaced();
         }
-    }
-
-    /// <summary>Waits for a step. The start of a held-back node may never end, so its callers fail instead.</summary>
-    private async Task UnlessHeldBackAsync(Task step)
-    {
-        await Task.WhenAny(step, _node.HeldBack).ConfigureAwait(false);
-        if (!step.IsCompleted && TrialProblem is { } problem)
-        {
-            throw new HeldBackException(problem);
-        }
-
-        await step.ConfigureAwait(false);
     }
 
     private Task UseWithHostAsync()
@@ -239,15 +221,15 @@ internal sealed class NodeLife
     {
         lock (_lock)
         {
-            if (!_step.IsCompleted)
+            if (!_steps.Current.IsCompleted)
             {
-                return _step;
+                return _steps.Current;
             }
 
             return _phase switch
             {
                 NodePhase.Leaving => Task.FromException(new NodeEndedException(StoppedBeforeJoin)),
-                NodePhase.PortTaken => Task.FromException(_portTaken!),
+                NodePhase.PortTaken => Task.FromException(Obstacles.PortTaken!),
                 _ when _isGivenUp || _node.Gate.IsOpen => Task.CompletedTask,
                 _ => TakePlaceLocked(),
             };
@@ -269,7 +251,7 @@ internal sealed class NodeLife
 
         if (!_node.HasStart)
         {
-            LogLocalOnce(DescribeLocalCause());
+            _localLog.LogStandalone();
             if (replaced is null && !_place.HasStartActions)
             {
                 OpenGate();
@@ -278,7 +260,7 @@ internal sealed class NodeLife
         }
 
         _phase = NodePhase.Starting;
-        return Begin(() => JoinAsync(replaced));
+        return _steps.Begin(() => JoinAsync(replaced));
     }
 
     private NodeEndedException Replaced() =>
@@ -334,7 +316,7 @@ internal sealed class NodeLife
     {
         lock (_lock)
         {
-            _portTaken = exception;
+            Obstacles.PortTaken = exception;
             if (IsEnding || _phase == NodePhase.PortTaken)
             {
                 return;
@@ -343,27 +325,16 @@ internal sealed class NodeLife
             _phase = NodePhase.PortTaken;
         }
 
-        Log.PortTaken(_node.Logger, exception.Message);
-        new GuardedJob(TryAgainAsync).Run();
+        Obstacles.RetryPorts(TryJoinAgain, _ending.Token);
     }
 
-    private async Task TryAgainAsync()
+    private Task? TryJoinAgain()
     {
-        while (true)
+        lock (_lock)
         {
-            await _node.WaitForPortAsync(_ending.Token).ConfigureAwait(false);
-            Task attempt;
-            lock (_lock)
-            {
-                if (IsEnding || _phase != NodePhase.PortTaken)
-                {
-                    return;
-                }
-
-                attempt = _step.IsCompleted ? Begin(() => JoinAsync(replaced: null)) : _step;
-            }
-
-            await EndOf(attempt).ConfigureAwait(false);
+            return IsEnding || _phase != NodePhase.PortTaken ? null
+                : _steps.Current.IsCompleted ? _steps.Begin(() => JoinAsync(replaced: null))
+                : _steps.Current;
         }
     }
 
@@ -380,11 +351,11 @@ internal sealed class NodeLife
 
             _isGivenUp = true;
             CloseGate();
-            var step = _step;
-            return Begin(async () =>
+            var step = _steps.Current;
+            return _steps.Begin(async () =>
             {
                 await _ending.CancelAsync().ConfigureAwait(false);
-                await EndOf(step).ConfigureAwait(false);
+                await LifeSteps.EndOf(step).ConfigureAwait(false);
                 await _node.LeaveAsync(TimeSpan.MaxValue, CancellationToken.None).ConfigureAwait(false);
                 await _node.StopAsync(TimeSpan.MaxValue).ConfigureAwait(false);
                 ExitHook.Remove(_exit);
@@ -394,62 +365,6 @@ internal sealed class NodeLife
             });
         }
     }
-
-    /// <summary>
-    /// Runs a step on the thread pool, without the caller's execution context. The node lives longer than the request that first used the
-    /// cache. And tools that watch their own context for host builders, such as <c>WebApplicationFactory</c>, must not mistake the node's
-    /// inner server for the application. Callers that wait continue asynchronously, because an application may block there.
-    /// </summary>
-    private Task Begin(Func<Task> step)
-    {
-        using (Guard.DetachFromCaller())
-        {
-            _step = Task.Run(step)
-                .ContinueWith(
-                    static ended => ended.GetAwaiter().GetResult(),
-                    CancellationToken.None,
-                    TaskContinuationOptions.RunContinuationsAsynchronously,
-                    TaskScheduler.Default
-                );
-        }
-
-        // Marks an exception as observed, because no caller may be waiting any more.
-        EndOf(_step).Forget();
-        return _step;
-    }
-
-    private static async Task EndOf(Task step) => await step.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-
-    private void LogLocalOnce(string reason)
-    {
-        if (!_hasLoggedLocal)
-        {
-            _hasLoggedLocal = true;
-            Log.LocalCache(_node.Logger, reason);
-        }
-    }
-
-    private string DescribeLocalCause() =>
-        _node.Options.LocalCause switch
-        {
-            _ when BuildTool.Name is { } tool => $"{tool} runs the application to inspect it",
-            LocalCause.Test => "a test runs the application, so Strict keeps it away from the configured seeds and directories",
-            LocalCause.NoSecret => "the environment is Development, and Secret is not set",
-            LocalCause.JobWithoutSeeds => "this job (Cluster.IsJob) has no Cluster.Seeds",
-            _ => $"Cluster.Listen is not set{EmptySections()}",
-        };
-
-    /// <summary>Names configuration sections without keys, because their names may be misspelt or a file may be missing.</summary>
-    private string EmptySections() =>
-        string.Concat(
-            _sections
-                .Where(static section => section.IsEmpty)
-                .Select(static section => section.Path)
-                .Distinct()
-                .Select(static path =>
-                    path.Length == 0 ? ", and the configuration has no keys" : $", and the configuration section {path} has no keys"
-                )
-        );
 
     private void AddExitHook()
     {
@@ -468,6 +383,4 @@ internal sealed class NodeLife
         _phase = NodePhase.Joined;
         _node.Gate.Open();
     }
-
-    private sealed class HeldBackException(string problem) : IOException(problem);
 }
