@@ -301,6 +301,13 @@ internal sealed class Prober(
         }
 
         memberTable.Reachability.Missed(entry);
+
+        // The helpers' requests time out together with the probe, so RepliedByHelper may never hear of them.
+        foreach (var helper in probe.HelpersAnswered == 0 ? probe.Helpers : [])
+        {
+            memberTable.MembersToProbe.Add(helper);
+        }
+
         if (!probe.IsRefused)
         {
             // Helpers that replied "not reached" show that this node's own network works. Unresponsive helpers, or having no helper to ask,
