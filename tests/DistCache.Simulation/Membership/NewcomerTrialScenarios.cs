@@ -111,10 +111,90 @@ public sealed class NewcomerTrialScenarios : IDisposable
         AssertHeldBack(newcomer);
 
         member.Crash();
-        Simulation.Run(Minute);
+        Simulation.Run(NewcomerTrial.DesertedAfter / 2);
         member.Start();
 
         AssertHeldBack(newcomer);
+    }
+
+    [Test]
+    public void HeldBackNodes_WhoseClusterHasGone_StartTheirOwn([Values(1, 2)] int count)
+    {
+        Form(servers: 1);
+        SimulatedNode[] newcomers = [.. Enumerable.Range(0, count).Select(_ => _cluster.AddServer())];
+        Array.ForEach(newcomers, newcomer => _cluster.Members.Seeds.Add(newcomer.Address));
+        DropLargeAround(_cluster.Nodes[0]);
+        Array.ForEach(newcomers, static newcomer => newcomer.Start());
+        AssertHeldBack(newcomers);
+
+        _cluster.Nodes[0].Crash();
+
+        Simulation.Run(1.5 * NewcomerTrial.DesertedAfter);
+        Assert.That(newcomers.Select(static node => CacheOf(node).HasStarted), Is.All.True, Simulation.Describe);
+        _cluster.Settle();
+    }
+
+    [Test]
+    public void HeldBackNode_ThatIsThenCutOff_StaysOut()
+    {
+        Form(servers: 2);
+        var newcomer = _cluster.AddServer();
+        DropLargeAround(newcomer);
+        newcomer.Start();
+        AssertHeldBack(newcomer);
+
+        _cluster.Members.Isolate(newcomer);
+
+        AssertHeldBack(newcomer);
+    }
+
+    [Test]
+    public void HeldBackNode_UnderLoad_DoesNotKeepItsPredecessorAlive()
+    {
+        Form(servers: 3);
+        var node = _cluster.Nodes[2];
+        _cluster.Judge.ExpectsFaults = true;
+        _cluster.StartLoad(operationsPerSecond: 100, on: _cluster.Nodes.Take(2));
+        DropLargeAround(node);
+
+        node.Crash(isMachineOff: true);
+        node.Start();
+
+        _cluster.Members.RunUntilAll(_cluster.Nodes.Take(2), node, MemberState.Dead, Minute);
+    }
+
+    /// <summary>As on a cold start, the newcomer's own first requests are slow, and the members reach it meanwhile.</summary>
+    [Test]
+    public void Newcomer_ThatMembersReachBeforeItsSeedsAnswer_IsTested()
+    {
+        Form(servers: 3);
+        var (node, delay) = (_cluster.Nodes[2], 2 * TimeSpan.FromMilliseconds(_cluster.Members.Timing.ProbeTimeout));
+        node.Crash();
+        Simulation.Run(_cluster.Members.ProbeInterval);
+        DropLargeAround(node);
+        _cluster.Members.Others().ToList().ForEach(other => Network[node.Address, other.Address] = new(delay, delay));
+
+        node.Start();
+        Simulation.Observe(_cluster.Nodes[0].Process.Membership.Loop.ExchangeAsync(node.Address, default).AsTask());
+        Simulation.Run(0.8 * delay);
+        Network.Heal();
+
+        AssertHeldBack(node);
+    }
+
+    [Test]
+    public void Newcomer_WithManySeeds_SendsFewLargeEchoes()
+    {
+        Form(servers: 8);
+        _cluster.Nodes.Skip(3).ToList().ForEach(node => _cluster.Members.Seeds.Add(node.Address));
+        var (newcomer, echoes) = (_cluster.AddServer(), 0);
+        Network.BytesPerSecond = 100_000;
+        Network.Sent = (_, message) => echoes += message is StampedRequest { Request: EchoRequest { PaddingBytes: > 0 } } ? 1 : 0;
+
+        newcomer.Start();
+
+        AssertJoinsAtOnce(newcomer);
+        Assert.That(echoes, Is.EqualTo(3));
     }
 
     [Test]

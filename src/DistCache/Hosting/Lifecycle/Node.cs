@@ -239,7 +239,7 @@ internal sealed class Node : IPeerHandler
                 .ConfigureAwait(false);
             await PrepareFoldersAsync(membership, bound.Port, cancellationToken).ConfigureAwait(false);
             _otherProcesses.Start(membership);
-            membership.Trial.HeldBack += _heldBack.SetResult;
+            membership.Trial.HeldBack += () => _heldBack.TrySetResult();
             return membership;
         }
     }

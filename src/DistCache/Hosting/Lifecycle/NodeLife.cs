@@ -51,7 +51,9 @@ internal sealed class NodeLife
     }
 
     public NodePhase Phase =>
-        _phase is var phase && phase == NodePhase.Starting && Obstacles.TrialProblem is not null ? NodePhase.HeldBack : phase;
+        _phase is var phase && phase is NodePhase.Starting or NodePhase.PortTaken && Obstacles.TrialProblem is not null
+            ? NodePhase.HeldBack
+            : phase;
 
     public StartObstacles Obstacles { get; }
 

@@ -54,7 +54,7 @@ internal sealed class CacheEngine : IDisposable
         Lifecycle = new EngineLifecycle(Context, options, seams, Membership, Data, Locks, Repair, Restart, Messaging);
 
         // The entry point for other nodes. The membership gets the requests that no part answers.
-        Router = new RequestRouter(pauseDetector, Membership);
+        Router = new RequestRouter(pauseDetector, Membership) { CommonGuard = Membership.IsNotHeldBack };
         var guards = new RequestGuards(Lifecycle.State, routing, departed, Restart.WarmStart);
         Data.AddRoutes(Router, guards);
         Locks.AddRoutes(Router);

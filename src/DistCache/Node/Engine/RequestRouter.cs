@@ -16,6 +16,9 @@ internal sealed class RequestRouter(PauseDetector pauseDetector, IPeerHandler ot
 {
     private readonly Dictionary<Type, Route> _routes = [];
 
+    /// <summary>Comes before the guards of each route.</summary>
+    public RequestGuard? CommonGuard { private get; init; }
+
     /// <summary>Adds a route whose handler answers at once. The first guard that rejects decides.</summary>
     public void Add<TRequest>(Func<NodeIdentity, TRequest, PeerReply> handle, params RequestGuard[] guards)
         where TRequest : PeerRequest => _routes.Add(typeof(TRequest), new((from, request) => new(handle(from, (TRequest)request)), guards));
@@ -31,6 +34,11 @@ internal sealed class RequestRouter(PauseDetector pauseDetector, IPeerHandler ot
         if (!_routes.TryGetValue(request.GetType(), out var route))
         {
             return others.HandleAsync(from, request, cancellationToken);
+        }
+
+        if (CommonGuard?.Invoke(from) is { } common)
+        {
+            return new(common);
         }
 
         foreach (var guard in route.Guards)

@@ -35,6 +35,8 @@ internal sealed class DelayedMembership : IMembership
 
     public MembershipView View => _process.View;
 
+    public NewcomerTrial Trial => _process.Loop.Trial;
+
     public bool IsRejected => _process.Loop.IsRejected;
 
     public string? SeedProblem => _process.Loop.SeedProblem;

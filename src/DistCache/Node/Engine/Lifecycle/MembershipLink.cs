@@ -58,6 +58,9 @@ internal sealed class MembershipLink(RoutingManager routingManager, TimeProvider
         }
     }
 
+    /// <summary>Any other reply of a held-back node would count as a sign of life of the member that had its address.</summary>
+    public PeerFault? IsNotHeldBack(NodeIdentity _) => _membership?.Trial?.Problem is null ? null : Starting;
+
     public void ResetAndRejoin() => _membership?.ResetAndRejoin();
 
     public ValueTask ExchangeAsync(PeerAddress peer, CancellationToken cancellationToken) =>

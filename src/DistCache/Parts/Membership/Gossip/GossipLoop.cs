@@ -226,18 +226,13 @@ internal sealed class GossipLoop : IMembership
 
     private async ValueTask<PeerReply> AnswerAfterTrialAsync(NodeIdentity from, PeerRequest request)
     {
-        if (await Trial.FindObstacleAsync().ConfigureAwait(false) is not { } obstacle)
+        // The seeds may not list the sender, or their tests may not have got an answer yet.
+        if (RecordMerger.RecordsOf(request) is [var sender, ..])
         {
-            return await AnswerAsync(from, request).ConfigureAwait(false);
+            await Trial.TestAsync(sender.Address).ConfigureAwait(false);
         }
 
-        // The seeds may not list the sender.
-        if (request is ExchangeRequest { Members: [var sender, ..] })
-        {
-            Dial(sender.Address);
-        }
-
-        return obstacle;
+        return await Trial.FindObstacleAsync().ConfigureAwait(false) ?? await AnswerAsync(from, request).ConfigureAwait(false);
     }
 
     private ValueTask<PeerReply> AnswerAsync(NodeIdentity from, PeerRequest request)
@@ -272,9 +267,15 @@ internal sealed class GossipLoop : IMembership
         do
         {
             var dialled = DialSeedsAsync(cancellationToken);
-            await Task.WhenAny(over, dialled).ConfigureAwait(false);
+            await Task.WhenAny(over, dialled).WaitAsync(cancellationToken).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
-            if (over.IsCompleted || (await dialled.ConfigureAwait(false) && !_settings.IsClient) || _met.Task.IsCompleted)
+            if (!over.IsCompleted && await dialled.ConfigureAwait(false) && !_settings.IsClient)
+            {
+                Trial.ReleaseIfDeserted();
+                break;
+            }
+
+            if (over.IsCompleted || _met.Task.IsCompleted)
             {
                 break;
             }

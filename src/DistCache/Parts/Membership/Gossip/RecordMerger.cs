@@ -103,7 +103,8 @@ internal sealed class RecordMerger(
         }
     }
 
-    private static IReadOnlyList<MemberRecord> RecordsOf(object message) =>
+    /// <summary>The records of a message. The first is the sender's own.</summary>
+    public static IReadOnlyList<MemberRecord> RecordsOf(object message) =>
         message switch
         {
             ProbeRequest probe => probe.Updates,

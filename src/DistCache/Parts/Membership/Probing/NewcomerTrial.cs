@@ -29,8 +29,14 @@ internal sealed class NewcomerTrial(
     ILogger logger
 )
 {
-    /// <summary>Enough for a link of 64 kbit/s.</summary>
+    /// <summary>Enough for <see cref="MaximumLargeEchoes"/> on a link of 200 kbit/s.</summary>
     public static readonly TimeSpan LargeTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>For this long, a cluster that has gone may only be restarting.</summary>
+    public static readonly TimeSpan DesertedAfter = TimeSpan.FromMinutes(1);
+
+    /// <summary>The limit for members, and again for newcomers. A large echo to each of many seeds could fill a slow link.</summary>
+    private const int MaximumLargeEchoes = 3;
 
     /// <summary>The peer must have answered this many small echoes in a row. A pause or a cut link fails those too.</summary>
     private const int ProofsOfLife = 3;
@@ -38,6 +44,7 @@ internal sealed class NewcomerTrial(
     private static readonly EchoRequest Small = new(PaddingBytes: 0);
     private static readonly EchoRequest Large = new(EchoRequest.MaximumPaddingBytes);
     private static readonly PeerFault Dropped = new(FaultKind.Failed, "It answers small messages, but not large ones.");
+    private static readonly PeerFault Untested = new(FaultKind.Failed, "This node is testing its links to other seeds.");
 
     private readonly TimeSpan _pause = TimeSpan.FromMilliseconds(timing.ProbeTimeout);
     private readonly TimeSpan _smallTimeout = TimeSpan.FromMilliseconds(2 * timing.ProbeInterval);
@@ -47,8 +54,9 @@ internal sealed class NewcomerTrial(
     private volatile Task _firstDial = Task.CompletedTask;
     private volatile Task? _seedWait;
     private volatile string? _problem;
+    private long _opposedAt;
 
-    /// <summary>Raised once, when <see cref="Problem"/> gets its text.</summary>
+    /// <summary>Raised when <see cref="Problem"/> gets its text.</summary>
     public event Action? HeldBack;
 
     /// <summary>The node has passed, has met a member, or was admitted alone. It is never tested again.</summary>
@@ -64,6 +72,15 @@ internal sealed class NewcomerTrial(
     public void AwaitFirstDial(Task dialled) => _firstDial = dialled;
 
     public void End() => _over.TrySetResult();
+
+    /// <summary>Call it when no node is at the seeds, or another newcomer passes. Ends the hold if the cluster has gone for good.</summary>
+    public void ReleaseIfDeserted()
+    {
+        if (time.GetElapsedTime(Volatile.Read(ref _opposedAt)) >= DesertedAfter)
+        {
+            _problem = null;
+        }
+    }
 
     /// <summary>Tests the link to a peer. Null if this node may send its record there.</summary>
     public async Task<PeerFault?> TestAsync(PeerAddress peer)
@@ -161,6 +178,12 @@ internal sealed class NewcomerTrial(
         }
 
         test.Peer = first as EchoReply ?? new(PaddingBytes: 0, IsMember: true, GoesFirst: true, Others: []);
+        if (FindTestsInTheWay(test) is [_, ..] running)
+        {
+            await Task.WhenAny(Task.WhenAll(running), _over.Task).ConfigureAwait(false);
+            return Untested;
+        }
+
         var large = send(peer, Large, LargeTimeout);
         var proofs = await WatchAsync(peer, test, large).ConfigureAwait(false);
         var reply = await large.ConfigureAwait(false);
@@ -171,6 +194,7 @@ internal sealed class NewcomerTrial(
                 End();
             }
 
+            ReleaseIfDeserted();
             return null;
         }
 
@@ -181,6 +205,22 @@ internal sealed class NewcomerTrial(
 
         Fail(peer, test.Peer, isEarlierRelease: first is PeerFault);
         return Dropped;
+    }
+
+    /// <summary>Empty if the test may send its large echo.</summary>
+    private Task[] FindTestsInTheWay(Test test)
+    {
+        lock (_lock)
+        {
+            Task[] running =
+            [
+                .. _running
+                    .Values.Where(other => other.SendsLarge && other.Peer!.IsMember == test.Peer!.IsMember)
+                    .Select(static other => other.Task),
+            ];
+            test.SendsLarge = running.Length < MaximumLargeEchoes;
+            return test.SendsLarge ? [] : running;
+        }
     }
 
     /// <summary>Sends small echoes while the large one is overdue. Returns how many of the last ones were answered.</summary>
@@ -216,6 +256,7 @@ internal sealed class NewcomerTrial(
             return;
         }
 
+        Volatile.Write(ref _opposedAt, time.GetTimestamp());
         var problem =
             $"small messages reach {peer} and return, but large ones do not. Check the MTU of both hosts and of any overlay network or "
             + "VPN between them, and allow ICMP for path MTU discovery.";
@@ -235,5 +276,7 @@ internal sealed class NewcomerTrial(
     {
         /// <summary>The peer's latest answer; null until it has answered.</summary>
         public EchoReply? Peer { get; set; }
+
+        public bool SendsLarge { get; set; }
     }
 }
