@@ -49,8 +49,8 @@ internal enum MessageKind : uint
     Gossip = 36,
     Exchange = 38,
     ExchangeReply = 39,
-    Echo = 40,
-    EchoReply = 41,
+    Echo = 162,
+    EchoReply = 163,
 
     // TakeoverFormats
     SlotInventory = 48,
