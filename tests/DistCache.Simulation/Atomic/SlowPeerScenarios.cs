@@ -45,7 +45,7 @@ public sealed class SlowPeerScenarios
     [Test]
     public void Increments_WhileThePrimaryIsPaused_AreNotLedByTheReplica()
     {
-        Form(3);
+        Form(3, ClusterProfile.Lan);
         HashSet<PeerAddress> leaders = [];
         Simulation.Network.Sent = (from, message) =>
             leaders.UnionWith(message is StampedRequest { Request: AtomicCopyRequest } ? [from] : []);
@@ -95,7 +95,7 @@ public sealed class SlowPeerScenarios
     [Test]
     public void Increment_WhenThePrimaryStaysPaused_EndsWithItsSuspicion()
     {
-        Form(3);
+        Form(3, ClusterProfile.Lan);
         _primary.Pause();
         var sent = Increment(Bystander);
         Simulation.Run(Second / 2);
@@ -123,9 +123,10 @@ public sealed class SlowPeerScenarios
 
     /// <summary>One node has seen neither leader's entry, and accepts the old leader's copy before the replica rejects it.</summary>
     [Test]
-    public void Increment_OfALeaderThatWasBypassed_IsNotAcknowledged([Values(0, 1)] int uninformed)
+    public void Increment_OfALeaderThatWasBypassed_IsNotAcknowledged([Values(0, 1)] int uninformed, [Range(1, 8)] int seed)
     {
-        Form(4);
+        // The seed decides whether the primary is suspected within its timeout.
+        Form(4, seed: seed);
         _cluster.Members.Cut([_replica], [_cluster.Members.Others(_primary, _replica).ElementAt(uninformed)]);
         Simulation.Network[_replica.Address, _primary.Address] = new Link(Second / 20, Second / 20);
         Simulation.Network.Loses = static message => message is StampedRequest { Request: AtomicCopyRequest };
@@ -207,9 +208,10 @@ public sealed class SlowPeerScenarios
 
     private static Task<long> Increment(SimulatedNode node) => ItemsOf(node).IncrementAsync("k").AsTask();
 
-    private void Form(int servers)
+    /// <summary>Only with the profile <c>Lan</c> does a suspicion always take a second.</summary>
+    private void Form(int servers, ClusterProfile profile = ClusterProfile.Fast, int seed = 1)
     {
-        _cluster = new CacheCluster(servers, 1, options: new() { MajorityLocks = true }).Form();
+        _cluster = new CacheCluster(servers, seed, options: new() { MajorityLocks = true }, profile: profile).Form();
         Simulation.Run(2 * Second);
         var owners = _cluster.OwnersOf("k", _cluster.Nodes[0]);
         (_primary, _replica) = (owners[0], owners[1]);

@@ -85,6 +85,16 @@ internal sealed class AtomicReplicaWriter(
         }
     }
 
+    /// <summary>
+    /// After a pause of this node, a timeout says nothing about the owner, which may have taken over. The copies are then resent, so a
+    /// temporary replica counts only when no owner objects.
+    /// </summary>
+    protected override bool MayReplaceOwner()
+    {
+        Context.PauseDetector.CheckForPause();
+        return base.MayReplaceOwner() && Context.PauseDetector.ResumedAt <= StartedAt;
+    }
+
     protected override void SendToUsableOwner(Copy copy) =>
         Send(
             new AtomicCopy(copy)

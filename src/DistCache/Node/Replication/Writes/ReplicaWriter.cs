@@ -223,6 +223,8 @@ internal class ReplicaWriter(
 
     protected void NoteNewer(EntryVersion held) => Newer = held > Newer ? held : Newer;
 
+    protected virtual bool MayReplaceOwner() => TimeLeft > TimeSpan.Zero;
+
     protected virtual void SendToUsableOwner(Copy copy) => Send(copy);
 
     protected void Send(Copy copy) => Sending.Add((copy, DeliverAsync(copy)));
@@ -262,7 +264,7 @@ internal class ReplicaWriter(
 
     private void SendToTemporaryReplica()
     {
-        if (TimeLeft > TimeSpan.Zero && _temporaryReplicas.MoveNext())
+        if (MayReplaceOwner() && _temporaryReplicas.MoveNext())
         {
             Send(new Copy(_temporaryReplicas.Current, IsTemporary: true, IsReplaceable: true));
         }
