@@ -127,7 +127,7 @@ internal sealed class NewcomerTrial(
 
     public EchoReply Answer(NodeIdentity from, EchoRequest request, MembershipView view)
     {
-        _ = WaitForSeedsAsync();
+        WaitForSeedsAsync().Forget();
         var self = view.Self.Record.Identity;
         PeerAddress[] others =
         [
