@@ -1,5 +1,6 @@
 using System.Text;
 using DistCache.Entries;
+using DistCache.Protocol;
 using DistCache.Routing;
 
 namespace DistCache.Simulation.Replication;
@@ -59,6 +60,31 @@ public sealed class TemporaryReplicaScenarios
 
         cluster.Simulation.RunUntil(() => read.IsCompleted, 5 * cluster.Options.Timeout, "the read ends");
         Assert.That(read.Result.Answered, Is.False);
+    }
+
+    [Test]
+    public void OnlyOwner_ThatReturnsIntoQuarantine_IsAskedBeforeItsHandoff()
+    {
+        using var cluster = Filled(nodes: 4, seed: 1, replicaCount: 0);
+        var node = cluster.Nodes[3];
+        cluster.Members.Network.Loses = static message => message is StampedRequest { Request: CompareRequest };
+        for (var death = 0; death < 2; death++)
+        {
+            cluster.Simulation.Run(cluster.Members.SettleWindow * 4);
+            node.Pause();
+            cluster.Simulation.RunUntil(
+                () => RoutingOf(cluster.Nodes[0]).Owners.Length == 3,
+                TimeSpan.FromMinutes(1),
+                "it loses its slots"
+            );
+            cluster.Simulation.Run(cluster.Members.SettleWindow);
+            node.Resume();
+        }
+
+        cluster.Simulation.Run(cluster.Members.SettleWindow * 4);
+
+        Assert.That(RoutingOf(node).SelfIndex, Is.Negative);
+        cluster.CheckReads();
     }
 
     private static CacheCluster Filled(int nodes, int seed, int replicaCount = 2)

@@ -210,8 +210,10 @@ internal sealed class RoutingManager(
     {
         var settled = SettledOf(view);
         var revalidatesAll = WasSkipped(view, old);
+
+        // Without replicas, only the returned member has its entries, and a quarantine may keep it out of the slot map for minutes.
         var asksReturned = view.Members.Any(member =>
-            HasReturned(member, old) && (old.Knows(member.Record.Identity) || IsOfSmallerSide(view, old))
+            HasReturned(member, old) && (old.Knows(member.Record.Identity) || old.SlotMap.ReplicaCount == 0 || IsOfSmallerSide(view, old))
         );
         var slotMap = IsSameSlotMap(old.SlotMap, settled) ? old.SlotMap : BuildSlotMap(settled);
         var isNews =
