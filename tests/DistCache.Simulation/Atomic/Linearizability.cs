@@ -23,18 +23,30 @@ internal static class Linearizability
     /// <summary>The search gives up after this many steps. A correct history of a simulation needs fewer.</summary>
     private const int MaximumSteps = 2_000_000;
 
+    private const string Undecided = "Undecided";
+
     /// <summary>Returns null if the history is linearizable. Otherwise describes where the longest valid order ends.</summary>
     public static string? FindFault<TState>(IReadOnlyList<Operation<TState>> history, TState initial)
+        where TState : struct =>
+        Search(history, initial, prefersKnown: false) is var fault && fault?.StartsWith(Undecided, StringComparison.Ordinal) == true
+            ? Search(history, initial, prefersKnown: true)
+            : fault;
+
+    /// <summary>
+    /// Searches depth first. After one wrong step, that tries each subset of the operations with an unknown outcome.
+    /// <paramref name="prefersKnown"/> visits the same orders, but first those with the fewest such operations.
+    /// </summary>
+    private static string? Search<TState>(IReadOnlyList<Operation<TState>> history, TState initial, bool prefersKnown)
         where TState : struct
     {
         // Operations with a known outcome come first, so that the search tries the others only when it is stuck.
         var operations = history.OrderBy(static operation => operation.End is null).ThenBy(static operation => operation.Start).ToArray();
         var known = operations.Count(static operation => operation.End is not null);
         var tried = new HashSet<(BigInteger Done, TState State)>();
-        var open = new Stack<(BigInteger Done, TState State, int Known)>();
-        open.Push((BigInteger.Zero, initial, 0));
+        var open = new PriorityQueue<(BigInteger Done, TState State, int Known), (int Unknown, int Age)>();
+        open.Enqueue((BigInteger.Zero, initial, 0), default);
         var (furthest, steps) = ((Done: BigInteger.Zero, State: initial, Known: 0), 0);
-        while (open.TryPop(out var at))
+        while (open.TryDequeue(out var at, out var rank))
         {
             if (at.Known == known)
             {
@@ -44,7 +56,7 @@ internal static class Linearizability
             furthest = at.Known > furthest.Known ? at : furthest;
             if (++steps > MaximumSteps)
             {
-                return $"Undecided after {MaximumSteps} steps. {Describe(operations, furthest.Done, furthest.State)}";
+                return $"{Undecided} after {MaximumSteps} steps. {Describe(operations, furthest.Done, furthest.State)}";
             }
 
             var firstEnd = FirstEnd(operations, at.Done, known);
@@ -60,7 +72,8 @@ internal static class Linearizability
                 var done = at.Done | (BigInteger.One << i);
                 if (tried.Add((done, next)))
                 {
-                    open.Push((done, next, at.Known + (i < known ? 1 : 0)));
+                    var unknown = rank.Unknown + (prefersKnown && i >= known ? 1 : 0);
+                    open.Enqueue((done, next, at.Known + (i < known ? 1 : 0)), (unknown, -tried.Count));
                 }
             }
         }
