@@ -177,13 +177,16 @@ internal sealed class SimulatedNetwork(Simulation simulation)
                 _channels.Add(key, identity);
             }
 
+            call.HasArrived = true;
             EndRests(call.From, call.To);
             simulation.Schedule(TimeSpan.Zero, to, () => Handle(call, to, identity));
         }
         else if (!_machinesOff.Contains(call.To))
         {
             Remember(call);
-            Answer(call.To, call, Refused);
+
+            // A real connection never reports a request as unsent after its receiver has got it.
+            Answer(call.To, call, Refused with { IsUnsent = !call.HasArrived });
         }
     }
 

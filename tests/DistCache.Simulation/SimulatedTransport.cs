@@ -45,6 +45,9 @@ internal sealed class Call(Simulation simulation, Life from, PeerAddress to, Pee
 
     public Task<PeerReply> Reply => _completion.Task;
 
+    /// <summary>A process has got the request, or a duplicate of it.</summary>
+    public bool HasArrived { get; set; }
+
     public void Start(TimeSpan timeout, CancellationToken cancellationToken)
     {
         _timeout = simulation.Schedule(timeout + Request.ExtraTime, From, () => Complete(PeerFault.TimedOut));
