@@ -51,7 +51,7 @@ internal interface IMembership : IPeerHandler, IAsyncDisposable
     /// <summary>Why no other node was found; null if the seeds lead only to this node.</summary>
     string? SeedProblem { get; }
 
-    /// <summary>Completes when this node has found the cluster, or has given up waiting. A held-back newcomer never gives up.</summary>
+    /// <summary>Completes when this node has found the cluster, or has given up waiting. A held-back newcomer keeps waiting.</summary>
     Task JoinAsync(CancellationToken cancellationToken);
 
     /// <summary>Tells every member that this node is about to leave.</summary>

@@ -125,7 +125,7 @@ internal sealed class GossipLoop : IMembership
     /// <item>no other node is at any of the seeds' addresses, and this node is a server;</item>
     /// <item>the join timeout is over.</item>
     /// </list>
-    /// The node keeps looking for its seeds in the background. It does not complete while the <see cref="Trial"/> holds the node back.
+    /// The node keeps looking for its seeds in the background. The task stays open while the <see cref="Trial"/> holds the node back.
     /// </summary>
     public async Task JoinAsync(CancellationToken cancellationToken)
     {
