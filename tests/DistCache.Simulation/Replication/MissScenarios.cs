@@ -36,6 +36,30 @@ internal sealed class MissScenarios
         Assert.That(deployment.ReadAll(deployment.Caller, StoredKeys).Select(static read => read.Value), Has.None.Null);
     }
 
+    /// <summary>The read spends the rest of its time on the stalled source. Only the complete owner can prove the miss.</summary>
+    [Test]
+    public void Read_WhileASourceStalls_MissesOnlyIfTheCompleteOwnerRegainsItsLeaseInTime([Values(0.4, 0.7, 0.85, 1.2)] double moment)
+    {
+        using var deployment = new ImportingCluster(servers: 3).Join();
+        var (cluster, network, reader) = (deployment.Cluster, deployment.Simulation.Network, deployment.Caller);
+        string[] keys =
+        [
+            .. AbsentKeys.Where(key =>
+                cluster.OwnersOf(key, reader) is var owners && owners.Contains(reader) && !owners.Contains(deployment.Old)
+            ),
+        ];
+        var losesImports = network.Loses!;
+        network.Loses = message => losesImports(message) || message is StampedRequest { Request: OwnerLeaseRequest };
+        deployment.ReadAll(reader, keys);
+        deployment.Old.Pause();
+        deployment.Simulation.Schedule(cluster.Options.Timeout * moment, null, () => network.Loses = losesImports);
+
+        var reads = deployment.ReadAll(reader, keys);
+
+        Assert.That(reads, moment < 1 ? Is.All.EqualTo(Missed) : Has.Some.EqualTo(Unanswered), deployment.Simulation.Describe);
+        Assert.That(reads, Is.Not.Empty);
+    }
+
     [Test]
     public void Read_WhileTheOldInstanceRefusesReads_IsNotAnswered([Values] bool isBothOwnersNew)
     {

@@ -47,18 +47,50 @@ internal sealed class HolderReads(
             }
         }
 
-        var replies = await Task.WhenAll(asked.Select(static one => one.Reply)).ConfigureAwait(false);
+        var replying = Task.WhenAll(asked.Select(static one => one.Reply));
+        if (!replying.IsCompleted && answers is { IsMissUnproven: true, OwnerWithoutLease: { } owner } && time.AllowsOnlyOneRequest)
+        {
+            await AskLastTimeAsync(owner, replying).ConfigureAwait(false);
+        }
+
+        var replies = await replying.ConfigureAwait(false);
         for (var i = 0; i < asked.Count; i++)
         {
             answers.Consider(replies[i], asked[i].Holder);
         }
     }
 
-    public Task<PeerReply> AskOneAsync(PeerAddress holder)
+    public Task<PeerReply> AskOneAsync(PeerAddress holder) => SendAsync(holder, asHolder: true);
+
+    /// <summary>
+    /// An unresponsive holder takes the rest of the read's time, so no further round can find that the owner has regained its lease. One
+    /// late request finds that, without polling a node that may be starved.
+    /// </summary>
+    private async Task AskLastTimeAsync(Member owner, Task holders)
     {
-        var (request, timeout) = (pending.Request with { SlotMapHash = Routing.SlotMap.Hash, AsHolder = true }, time.RequestTimeout);
-        return holder == Routing.View.Self.Address ? responder.HandleAsync(request).AsTask()
-            : timeout > TimeSpan.Zero ? context.PeerClient.SendAsync(holder, request, timeout, cancellationToken).AsTask()
+        var delay = TimeSpan.FromTicks(Math.Max(0, (time.Left - pending.HedgeDelay).Ticks));
+        if (await Task.WhenAny(holders, Task.Delay(delay, context.Time, CancellationToken.None)).ConfigureAwait(false) == holders)
+        {
+            return;
+        }
+
+        var reply = SendAsync(owner.Address, asHolder: false);
+        await Task.WhenAny(reply, holders).ConfigureAwait(false);
+        if (reply.IsCompletedSuccessfully)
+        {
+            answers.Consider(await reply.ConfigureAwait(false), owner.Address, owner);
+        }
+        else
+        {
+            QuorumRead.ReleaseAsync(reply).Forget();
+        }
+    }
+
+    private Task<PeerReply> SendAsync(PeerAddress to, bool asHolder)
+    {
+        var (request, timeout) = (pending.Request with { SlotMapHash = Routing.SlotMap.Hash, AsHolder = asHolder }, time.RequestTimeout);
+        return to == Routing.View.Self.Address ? responder.HandleAsync(request).AsTask()
+            : timeout > TimeSpan.Zero ? context.PeerClient.SendAsync(to, request, timeout, cancellationToken).AsTask()
             : Task.FromResult<PeerReply>(PeerFault.TimedOut);
     }
 

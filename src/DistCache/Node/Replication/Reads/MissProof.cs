@@ -9,7 +9,7 @@ namespace DistCache.Replication;
 /// Says whether the replies of one round of a <see cref="QuorumRead"/> prove that a key is absent. A tombstone needs the same proof as a
 /// miss: the key may have been written again, or used at another node. Each of these is a proof:
 /// <list type="bullet">
-/// <item>An owner with the complete slot has answered.</item>
+/// <item>An owner with the complete slot and its lease has answered.</item>
 /// <item>Each live owner has answered, and none of them imports from another member. Such owners only lack a lease, or use another slot
 /// map.</item>
 /// <item>An importing owner has answered, and so has each member that it imports from: see <see cref="FindVouchedImporter"/>.</item>
@@ -26,14 +26,19 @@ internal struct MissProof
 
     private readonly IEnumerable<Answer> Answers => _answers ?? Enumerable.Empty<Answer>();
 
-    public void Add(PeerAddress sender, ReadReply reply, RoutingSnapshot routing)
+    /// <param name="sender">The node that has replied.</param>
+    /// <param name="reply">Its reply.</param>
+    /// <param name="routing">The routing of the round.</param>
+    /// <param name="mayLackLease">The reply's role does not show whether the sender has its lease.</param>
+    public void Add(PeerAddress sender, ReadReply reply, RoutingSnapshot routing, bool mayLackLease)
     {
         // A temporary replica's tombstone counts only if the owners are not a majority. Otherwise later writes may have skipped that
         // replica.
         var needsTemporaryReplica = routing.HasTemporaryReplicas && routing.MissingOwners >= routing.SlotMap.OwnerCount;
         _hasCompleteAnswer |= reply.Role switch
         {
-            SlotRole.Primary or SlotRole.Replica => reply.Outcome != ReadOutcome.Miss || reply.SlotMapHash == routing.SlotMap.Hash,
+            SlotRole.Primary or SlotRole.Replica => !mayLackLease
+                && (reply.Outcome != ReadOutcome.Miss || reply.SlotMapHash == routing.SlotMap.Hash),
             SlotRole.NonOwner => reply.Outcome == ReadOutcome.Tombstone && needsTemporaryReplica,
             _ => false,
         };
@@ -83,7 +88,7 @@ internal struct MissProof
             view.Members.Any(member => member.Address == holder) && !view.Members.Any(member => member.Address == holder && member.IsLive);
     }
 
-    private readonly bool HasReplied(PeerAddress member) => Answers.Any(answer => answer.Sender == member);
+    public readonly bool HasReplied(PeerAddress member) => Answers.Any(answer => answer.Sender == member);
 
     private sealed record Answer(PeerAddress Sender, bool IsRefusal, IReadOnlyList<PeerAddress> Holders);
 }

@@ -24,6 +24,9 @@ internal sealed class ReadAnswers(NodeContext context, PendingRead pending, Rout
 
     public MissProof Proof => _proof;
 
+    /// <summary>An owner whose answer in this round would have proved a miss, if it had had its lease.</summary>
+    public Member? OwnerWithoutLease { get; private set; }
+
     /// <summary>The owners that have timed out. A retry skips them, or it would spend the rest of the read's time on them.</summary>
     public List<NodeIdentity> Unresponsive { get; } = [];
 
@@ -72,7 +75,9 @@ internal sealed class ReadAnswers(NodeContext context, PendingRead pending, Rout
     {
         if (reply is ReadReply answer)
         {
-            _proof.Add(sender, answer, Routing);
+            // A node that is asked as a holder does not check its lease, so that answer cannot replace the one it has given as an owner.
+            var mayLackLease = owner is null && (_proof.HasReplied(sender) || UnresponsiveAddresses.Contains(sender));
+            _proof.Add(sender, answer, Routing, mayLackLease);
         }
 
         switch (reply)
@@ -86,6 +91,7 @@ internal sealed class ReadAnswers(NodeContext context, PendingRead pending, Rout
             case ReadReply read:
                 _hasOwnAnswerWithoutLease |= owner is not null && Routing.IsSelf(owner) && read.LacksLease;
                 _hasOtherAnswer |= owner is not null && !Routing.IsSelf(owner);
+                OwnerWithoutLease ??= read is { Role: SlotRole.Importing, Holders: [] } ? owner : null;
 
                 // An importing owner gets all entries anyway. It does not count for a majority, since it may lack writes that others had to
                 // accept.
@@ -145,7 +151,7 @@ internal sealed class ReadAnswers(NodeContext context, PendingRead pending, Rout
     }
 
     /// <summary>Each round of requests needs a proof of its own.</summary>
-    public void BeginProof() => _proof = default;
+    public void BeginProof() => (_proof, OwnerWithoutLease) = (default, null);
 
     public void DiscardBest()
     {
