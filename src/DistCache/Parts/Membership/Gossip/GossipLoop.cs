@@ -27,14 +27,11 @@ internal sealed class GossipLoop : IMembership
     private readonly TimeProvider _time;
     private readonly long _startedAt;
     private readonly SeedConnector _seedConnector;
-    private readonly SeedVacancy _vacancy;
+    private readonly ClusterSearch _search;
     private readonly MembershipLog _log;
     private readonly ViewPublisher _views;
     private readonly ConcurrentDictionary<NodeName, long> _heard = new();
     private readonly PushPullCoalescer _exchanges;
-    private readonly TaskCompletionSource _dialled = new();
-    private readonly TaskCompletionSource _met = new();
-    private readonly TaskCompletionSource _joined = new();
     private readonly ITimer _timer;
     private bool _isStarted;
     private bool _isStopped;
@@ -58,9 +55,9 @@ internal sealed class GossipLoop : IMembership
         _log = new MembershipLog(logger, time);
         _views = new ViewPublisher(_swim.BuildView(Now()), logger);
         _seedConnector = new SeedConnector(seeds, time, logger);
-        _vacancy = new SeedVacancy(time);
         _exchanges = new PushPullCoalescer(time, ExchangeOnceAsync);
         Trial = new NewcomerTrial(RequestAsync, Dial, _timing, time, logger);
+        _search = new ClusterSearch(this, _swim, _seedConnector, settings, time);
         _timer = time.CreateDetachedTimer(static loop => ((GossipLoop)loop!).Tick(), this);
 
         transport.Broken += Broke;
@@ -100,7 +97,7 @@ internal sealed class GossipLoop : IMembership
 
     public SeedList? Seeds => _seedConnector.Resolved;
 
-    public TimeSpan SeedsVacantFor => _vacancy.Duration;
+    public TimeSpan SeedsVacantFor => _search.SeedsVacantFor;
 
     public bool WasReached
     {
@@ -116,35 +113,10 @@ internal sealed class GossipLoop : IMembership
     /// <summary>Why no other node was found; null if the seeds lead only to this node.</summary>
     public string? SeedProblem => _seedConnector.FindProblem(View.Self.Address);
 
-    /// <summary>
-    /// Starts the loop. Completes when the first of these is true:
-    /// <list type="bullet">
-    /// <item>this node has found a live member that the slot map includes;</item>
-    /// <item>it has found other members, and all seeds have replied or had one probe timeout to do so: the members found so far may be as
-    /// new as this node, and not know of an existing cluster;</item>
-    /// <item>no other node is at any of the seeds' addresses, and this node is a server;</item>
-    /// <item>the join timeout is over.</item>
-    /// </list>
-    /// The node keeps looking for its seeds in the background. The task stays open while the <see cref="Trial"/> holds the node back.
-    /// </summary>
+    /// <summary>Starts the loop, and completes as <see cref="ClusterSearch.RunAsync"/> does.</summary>
     public async Task JoinAsync(CancellationToken cancellationToken)
     {
-        var found = Task.WhenAny(_joined.Task, LookRoundAsync());
-        Trial.AwaitFirstDial(_dialled.Task);
-        Step(_ => _isStarted = true);
-        await SearchAsync(found, cancellationToken).ConfigureAwait(false);
-        var isRepeatDue = await Trial.TryAwaitVerdictsAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
-        while (!found.IsCompleted && (isRepeatDue || Trial.Problem is not null))
-        {
-            await Task.WhenAny(found, Delay(TimeSpan.FromMilliseconds(_timing.ProbeTimeout))).ConfigureAwait(false);
-            await SearchAsync(found, cancellationToken).ConfigureAwait(false);
-            isRepeatDue = false;
-        }
-
-        if (!_settings.AwaitsAdmission)
-        {
-            Trial.End();
-        }
+        await _search.RunAsync(startLoop: () => Step(_ => _isStarted = true), cancellationToken).ConfigureAwait(false);
 
         // A client does not wait for the settle window. Every member must know the client before its first call, in order to send it tag
         // removals and pub/sub messages.
@@ -172,7 +144,7 @@ internal sealed class GossipLoop : IMembership
     {
         if (_seedConnector.MayReadEarly)
         {
-            _ = LogFailureAsync(DialSeedsAsync(_stopping.Token));
+            _ = LogFailureAsync(_search.DialSeedsAsync(_stopping.Token));
         }
     }
 
@@ -219,125 +191,13 @@ internal sealed class GossipLoop : IMembership
         }
 
         _timer.Dispose();
-        _joined.TrySetResult();
+        _search.End();
         _stopping.Cancel();
         return default;
     }
 
-    private async ValueTask<PeerReply> AnswerAfterTrialAsync(NodeIdentity from, PeerRequest request)
-    {
-        // The seeds may not list the sender, or their tests may not have got an answer yet.
-        if (RecordMerger.RecordsOf(request) is [var sender, ..])
-        {
-            await Trial.TestAsync(sender.Address).ConfigureAwait(false);
-        }
-
-        return await Trial.FindObstacleAsync().ConfigureAwait(false) ?? await AnswerAsync(from, request).ConfigureAwait(false);
-    }
-
-    private ValueTask<PeerReply> AnswerAsync(NodeIdentity from, PeerRequest request)
-    {
-        if (request is IndirectProbeRequest indirect)
-        {
-            return ProbeForAsync(from, indirect);
-        }
-
-        PeerReply reply = NotAMember;
-        Step(now =>
-        {
-            if (_swim.IsTakingPart && _swim.MayAnswer(request))
-            {
-                reply = request switch
-                {
-                    ProbeRequest probe => _swim.Probed(from, probe, now),
-                    GossipRequest gossip => _swim.Gossiped(from, gossip, now),
-                    ExchangeRequest exchange => _swim.Exchanged(from, exchange, now),
-                    EchoRequest echo => Trial.Answer(from, echo, View),
-                    _ => new PeerFault(FaultKind.Unsupported, $"{request.GetType().Name} is not a membership message."),
-                };
-            }
-        });
-        return new ValueTask<PeerReply>(reply);
-    }
-
-    /// <summary>Dials the seeds until the cluster is found, nobody is there, or the join timeout is over.</summary>
-    private async Task SearchAsync(Task found, CancellationToken cancellationToken)
-    {
-        var over = Task.WhenAny(found, Delay(_settings.JoinTimeout));
-        do
-        {
-            var dialled = DialSeedsAsync(cancellationToken);
-            await Task.WhenAny(over, dialled).WaitAsync(cancellationToken).ConfigureAwait(false);
-            cancellationToken.ThrowIfCancellationRequested();
-            if (!over.IsCompleted && await dialled.ConfigureAwait(false) && !_settings.IsClient)
-            {
-                Trial.ReleaseIfDeserted();
-                break;
-            }
-
-            if (over.IsCompleted || _met.Task.IsCompleted)
-            {
-                break;
-            }
-
-            await Task.WhenAny(over, Delay(TimeSpan.FromMilliseconds(_timing.ProbeTimeout))).ConfigureAwait(false);
-            cancellationToken.ThrowIfCancellationRequested();
-        } while (!over.IsCompleted);
-    }
-
-    private void Dial(PeerAddress address) => _ = LogFailureAsync(ExchangeAsync(address, _stopping.Token).AsTask());
-
-    private void Tick()
-    {
-        try
-        {
-            Step(now =>
-            {
-                // Sorted, so that a simulation can be replayed: the dictionary's order depends on string hashes, which differ between
-                // processes.
-                foreach (var (name, at) in _heard.ToArray().OrderBy(static heard => heard.Key))
-                {
-                    _swim.Heard(name, at);
-                    _heard.TryRemove(new KeyValuePair<NodeName, long>(name, at));
-                }
-
-                _swim.Tick(now);
-            });
-            if (_seedConnector.HasChanged)
-            {
-                _ = LogFailureAsync(DialSeedsAsync(_stopping.Token));
-            }
-        }
-        catch (Exception exception) when (exception is not OutOfMemoryException)
-        {
-            _log.LoopFailed(exception);
-
-            // The step may have failed before it set the timer again.
-            _timer.Change(TimeSpan.FromMilliseconds(_timing.ProbeInterval), Timeout.InfiniteTimeSpan);
-        }
-    }
-
-    /// <summary>Runs on the thread of the handshake, which continues with the address and name that are decided here.</summary>
-    private void Connected(IPAddress local, bool isDialled)
-    {
-        if (_settings.OwnAddress is null || _met.Task.IsCompleted)
-        {
-            return;
-        }
-
-        Step(_ =>
-        {
-            if (_settings.OwnAddress.Decide(local, isDialled) is { } address && _swim.TryMove(address))
-            {
-                _log.Moved(_swim.Self, _isJoining);
-            }
-        });
-    }
-
-    private void Broke(PeerAddress address) => Step(now => _swim.Broke(address, now));
-
     /// <summary>Runs one step of <see cref="Swim"/> under the lock, and executes the resulting actions outside of it.</summary>
-    private void Step(Action<SwimTime> decide)
+    public void Step(Action<SwimTime> decide)
     {
         SwimActions actions;
         NodeName self;
@@ -383,45 +243,28 @@ internal sealed class GossipLoop : IMembership
 
         if (hasMet)
         {
-            Trial.End();
-            _met.TrySetResult();
+            _search.Met();
         }
 
         if (hasJoined)
         {
-            _joined.TrySetResult();
+            _search.End();
         }
 
         if (actions.IsRedialDue)
         {
-            _ = LogFailureAsync(DialSeedsAsync(_stopping.Token));
+            _ = LogFailureAsync(_search.DialSeedsAsync(_stopping.Token));
         }
     }
 
-    /// <summary>Runs before anything can send to a new incarnation, so that no late refusal of its address counts against it.</summary>
-    private void NoteIncarnationsLocked(MembershipView view)
+    public async Task<PeerReply> SendAsync(SwimRequest send)
     {
-        foreach (var member in view.Members.Where(member => !_incarnations.Contains((member.Record.Identity, member.Address))))
+        if (send.Kind == SendKind.Exchange && !_search.HasMet)
         {
-            _transport.ForgetRefusal(member.Address);
-        }
-
-        _incarnations.Clear();
-        _incarnations.UnionWith(view.Members.Select(static member => (member.Record.Identity, member.Address)));
-    }
-
-    /// <summary>Completes when a member was found, and the other seeds have had time to reply.</summary>
-    private async Task LookRoundAsync()
-    {
-        await _met.Task.ConfigureAwait(false);
-        await Task.WhenAny(Trial.WaitForSeedsAsync()).ConfigureAwait(false);
-    }
-
-    private async Task<PeerReply> SendAsync(SwimRequest send)
-    {
-        if (send.Kind == SendKind.Exchange && !_met.Task.IsCompleted)
-        {
-            if ((await Trial.TestAsync(send.To).ConfigureAwait(false) ?? await IntroduceAsync(send).ConfigureAwait(false)) is { } obstacle)
+            if (
+                (await Trial.TestAsync(send.To).ConfigureAwait(false) ?? await _search.IntroduceAsync(send).ConfigureAwait(false)) is
+                { } obstacle
+            )
             {
                 Step(now => _swim.Replied(send, obstacle, now));
                 return obstacle;
@@ -435,72 +278,106 @@ internal sealed class GossipLoop : IMembership
         return reply;
     }
 
-    /// <summary>
-    /// Dials every seed that is not a member yet. True if no other node is there: each address refused the connection or belongs to this
-    /// node.
-    /// </summary>
-    private async Task<bool> DialSeedsAsync(CancellationToken cancellationToken)
+    public Task<PeerReply> RequestAsync(SwimRequest send) =>
+        RequestAsync(send.To, send.Request, TimeSpan.FromMilliseconds(send.TimeoutMilliseconds));
+
+    private async ValueTask<PeerReply> AnswerAfterTrialAsync(NodeIdentity from, PeerRequest request)
     {
-        var seeds = await _seedConnector.ResolveAsync(cancellationToken).ConfigureAwait(false);
-        IReadOnlyList<SwimRequest> sends = [];
-        Step(now =>
+        // The seeds may not list the sender, or their tests may not have got an answer yet.
+        if (RecordMerger.RecordsOf(request) is [var sender, ..])
         {
-            sends = _swim.IsTakingPart ? _swim.Dial(seeds.Addresses, now) : [];
-            _settings.OwnAddress?.BeginRound();
-        });
-        var replying = Task.WhenAll(sends.Select(SendAsync));
-        _dialled.TrySetResult();
-        var replies = await replying.ConfigureAwait(false);
-        Step(_ => _settings.OwnAddress?.EndRound());
-        var isNoOtherNodeThere = seeds.IsComplete;
-        Step(_ => isNoOtherNodeThere &= !_swim.HasOthers);
-        for (var i = 0; i < replies.Length; i++)
-        {
-            // Replies of dead members, which are dialled as well, do not count.
-            isNoOtherNodeThere &= !seeds.Addresses.Contains(sends[i].To) || _seedConnector.IsNobodyThere(sends[i].To, replies[i]);
+            await Trial.TestAsync(sender.Address).ConfigureAwait(false);
         }
 
-        if (View is { Members.Length: 1 } view && _seedConnector.Resolved is { } listed)
-        {
-            _vacancy.Add(listed, view.Self.Address, sends.Select(static send => send.To).Zip(replies));
-        }
-
-        return isNoOtherNodeThere;
+        return await Trial.FindObstacleAsync().ConfigureAwait(false) ?? await AnswerAsync(from, request).ConfigureAwait(false);
     }
 
-    /// <summary>
-    /// Asks for the member list before the first exchange, without sending a record of this node. The connection reveals this node's own
-    /// address (<see cref="OwnAddress"/>), which the exchange must contain. The member list shows whether this node's name is free. Returns
-    /// the reason not to join, or null.
-    /// </summary>
-    private async Task<PeerFault?> IntroduceAsync(SwimRequest exchange)
+    private ValueTask<PeerReply> AnswerAsync(NodeIdentity from, PeerRequest request)
     {
-        if (_met.Task.IsCompleted || _settings is { OwnAddress: null, IsNamedByAddress: true })
+        if (request is IndirectProbeRequest indirect)
         {
-            return null;
+            return ProbeForAsync(from, indirect);
         }
 
-        var members = await RequestAsync(exchange with { Request = new ExchangeRequest([]) }).ConfigureAwait(false);
-        if (members is PeerFault fault)
+        PeerReply reply = NotAMember;
+        Step(now =>
         {
-            return fault;
+            if (_swim.IsTakingPart && _swim.MayAnswer(request))
+            {
+                reply = request switch
+                {
+                    ProbeRequest probe => _swim.Probed(from, probe, now),
+                    GossipRequest gossip => _swim.Gossiped(from, gossip, now),
+                    ExchangeRequest exchange => _swim.Exchanged(from, exchange, now),
+                    EchoRequest echo => Trial.Answer(from, echo, View),
+                    _ => new PeerFault(FaultKind.Unsupported, $"{request.GetType().Name} is not a membership message."),
+                };
+            }
+        });
+        return new ValueTask<PeerReply>(reply);
+    }
+
+    private void Dial(PeerAddress address) => _ = LogFailureAsync(ExchangeAsync(address, _stopping.Token).AsTask());
+
+    private void Tick()
+    {
+        try
+        {
+            Step(now =>
+            {
+                // Sorted, so that a simulation can be replayed: the dictionary's order depends on string hashes, which differ between
+                // processes.
+                foreach (var (name, at) in _heard.ToArray().OrderBy(static heard => heard.Key))
+                {
+                    _swim.Heard(name, at);
+                    _heard.TryRemove(new KeyValuePair<NodeName, long>(name, at));
+                }
+
+                _swim.Tick(now);
+            });
+            if (_seedConnector.HasChanged)
+            {
+                _ = LogFailureAsync(_search.DialSeedsAsync(_stopping.Token));
+            }
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            _log.LoopFailed(exception);
+
+            // The step may have failed before it set the timer again.
+            _timer.Change(TimeSpan.FromMilliseconds(_timing.ProbeInterval), Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    /// <summary>Runs on the thread of the handshake, which continues with the address and name that are decided here.</summary>
+    private void Connected(IPAddress local, bool isDialled)
+    {
+        if (_settings.OwnAddress is null || _search.HasMet)
+        {
+            return;
         }
 
-        SwimRequest? check = null;
-        Step(_ => check = _swim.CheckName(members));
-        if (
-            check is not { Request: ProbeRequest { Target: var namesake } }
-            || !Prober.IsAnswerOf(namesake, await RequestAsync(check).ConfigureAwait(false))
-        )
+        Step(_ =>
         {
-            return null;
+            if (_settings.OwnAddress.Decide(local, isDialled) is { } address && _swim.TryMove(address))
+            {
+                _log.Moved(_swim.Self, _isJoining);
+            }
+        });
+    }
+
+    private void Broke(PeerAddress address) => Step(now => _swim.Broke(address, now));
+
+    /// <summary>Runs before anything can send to a new incarnation, so that no late refusal of its address counts against it.</summary>
+    private void NoteIncarnationsLocked(MembershipView view)
+    {
+        foreach (var member in view.Members.Where(member => !_incarnations.Contains((member.Record.Identity, member.Address))))
+        {
+            _transport.ForgetRefusal(member.Address);
         }
 
-        return new PeerFault(
-            FaultKind.Refused,
-            $"The node at {check.To} has the name {namesake.Name}, which is also the name of this node at {View.Self.Address}. "
-                + $"Give each node its own Cluster.NodeName."
-        );
+        _incarnations.Clear();
+        _incarnations.UnionWith(view.Members.Select(static member => (member.Record.Identity, member.Address)));
     }
 
     private async Task ExchangeOnceAsync(PeerAddress address)
@@ -543,9 +420,6 @@ internal sealed class GossipLoop : IMembership
         return reply;
     }
 
-    private Task<PeerReply> RequestAsync(SwimRequest send) =>
-        RequestAsync(send.To, send.Request, TimeSpan.FromMilliseconds(send.TimeoutMilliseconds));
-
     /// <summary>Sends a request. Every failure becomes a <see cref="PeerFault"/>.</summary>
     [SuppressMessage(
         "Design",
@@ -569,9 +443,6 @@ internal sealed class GossipLoop : IMembership
             return new PeerFault(FaultKind.Failed, exception.Message);
         }
     }
-
-    /// <summary>A delay without cancellation, because a cancelled delay would continue on another thread.</summary>
-    private Task Delay(TimeSpan time) => Task.Delay(time, _time, CancellationToken.None);
 
     /// <summary>Logs an unexpected exception as an event of the membership.</summary>
     [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "No caller awaits this task.")]
