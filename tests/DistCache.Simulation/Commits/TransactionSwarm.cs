@@ -15,6 +15,15 @@ public sealed class TransactionSwarm
     [Category("Slow")]
     public void Transactions_BesideScriptsAndCrashes_AreNeverSeenOrStoredInPart(SeedBatch batch) => Seeds.Run(batch, "transaction");
 
+    [Test]
+    [Category("Slow")]
+    public void Run_OfTheSameSeed_HasTheSameFingerprint()
+    {
+        var first = Run(seed: 1);
+
+        Assert.That(Run(seed: 1), Is.EqualTo(first));
+    }
+
     /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed)
     {
@@ -77,17 +86,9 @@ public sealed class TransactionSwarm
         public void CloseAndCheck()
         {
             _isClosed = true;
-            port.Await(
-                Task.WhenAll(
-                    _callers
-                        .Where(static caller => !caller.Life.IsOver)
-                        .Select(static async caller =>
-                        {
-                            await caller.Calls;
-                            return true;
-                        })
-                )
-            );
+            Task[] calls = [.. _callers.Where(static caller => !caller.Life.IsOver).Select(static caller => caller.Calls)];
+            port.Simulation.RunUntil(() => calls.All(static call => call.IsCompleted), TimeSpan.FromSeconds(40), "the callers have ended");
+            Task.WaitAll(calls);
             Assert.That(_violations, Is.Empty);
             Assert.That(_unbalanced.Where(seen => !_broken.Contains(seen.Accounts)), Is.Empty);
             Assert.That(Sum(port.Ask("GET {k}b")), Is.InRange(_acknowledged, _acknowledged + _inDoubt).And.Positive);
