@@ -48,9 +48,9 @@ internal sealed class HolderReads(
         }
 
         var replying = Task.WhenAll(asked.Select(static one => one.Reply));
-        if (!replying.IsCompleted && answers is { IsMissUnproven: true, OwnerWithoutLease: { } owner } && time.AllowsOnlyOneRequest)
+        if (!replying.IsCompleted && answers is { IsMissUnproven: true, OwnerWithoutLease: { } owner })
         {
-            await AskLastTimeAsync(owner, replying).ConfigureAwait(false);
+            await AskAgainAsync(owner, replying).ConfigureAwait(false);
         }
 
         var replies = await replying.ConfigureAwait(false);
@@ -63,12 +63,12 @@ internal sealed class HolderReads(
     public Task<PeerReply> AskOneAsync(PeerAddress holder) => SendAsync(holder, asHolder: true);
 
     /// <summary>
-    /// An unresponsive holder takes the rest of the read's time, so no further round can find that the owner has regained its lease. One
-    /// late request finds that, without polling a node that may be starved.
+    /// An unresponsive holder may take the rest of the read's time, and the owner may regain its lease meanwhile. One request just before
+    /// the holder times out finds that, without polling a node that may be starved.
     /// </summary>
-    private async Task AskLastTimeAsync(Member owner, Task holders)
+    private async Task AskAgainAsync(Member owner, Task holders)
     {
-        var delay = TimeSpan.FromTicks(Math.Max(0, (time.Left - pending.HedgeDelay).Ticks));
+        var delay = TimeSpan.FromTicks(Math.Max(0, (time.RequestTimeout - pending.HedgeDelay).Ticks));
         if (await Task.WhenAny(holders, Task.Delay(delay, context.Time, CancellationToken.None)).ConfigureAwait(false) == holders)
         {
             return;

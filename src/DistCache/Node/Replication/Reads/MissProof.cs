@@ -21,30 +21,29 @@ internal struct MissProof
     private bool _hasCompleteAnswer;
     private List<Answer>? _answers;
 
+    /// <summary>The owners that have failed to answer as complete owners, in any round of the read.</summary>
+    private HashSet<PeerAddress>? _mayLackLease;
+
     /// <summary>The members that any importing owner has named.</summary>
     public readonly IEnumerable<PeerAddress> Holders => Answers.SelectMany(static answer => answer.Holders).Distinct();
 
     private readonly IEnumerable<Answer> Answers => _answers ?? Enumerable.Empty<Answer>();
 
-    /// <param name="sender">The node that has replied.</param>
-    /// <param name="reply">Its reply.</param>
-    /// <param name="routing">The routing of the round.</param>
-    /// <param name="mayLackLease">The reply's role does not show whether the sender has its lease.</param>
-    public void Add(PeerAddress sender, ReadReply reply, RoutingSnapshot routing, bool mayLackLease)
+    /// <summary>Forgets the answers, because each round of requests needs a proof of its own.</summary>
+    public void BeginRound() => (_hasCompleteAnswer, _answers) = (false, null);
+
+    public void Add(PeerAddress sender, PeerReply reply, RoutingSnapshot routing, bool wasAskedAsOwner)
     {
-        // A temporary replica's tombstone counts only if the owners are not a majority. Otherwise later writes may have skipped that
-        // replica.
-        var needsTemporaryReplica = routing.HasTemporaryReplicas && routing.MissingOwners >= routing.SlotMap.OwnerCount;
-        _hasCompleteAnswer |= reply.Role switch
+        if (wasAskedAsOwner && reply is not ReadReply { Role: not SlotRole.Importing })
         {
-            SlotRole.Primary or SlotRole.Replica => !mayLackLease
-                && (reply.Outcome != ReadOutcome.Miss || reply.SlotMapHash == routing.SlotMap.Hash),
-            SlotRole.NonOwner => reply.Outcome == ReadOutcome.Tombstone && needsTemporaryReplica,
-            _ => false,
-        };
-        if (!_hasCompleteAnswer)
+            (_mayLackLease ??= []).Add(sender);
+        }
+
+        if (reply is ReadReply answer)
         {
-            (_answers ??= []).Add(new(sender, reply.Outcome == ReadOutcome.NotMine, reply.Holders));
+            // A node that is asked as a holder does not check its lease.
+            var isRoleTrusted = wasAskedAsOwner || (answer.SlotMapHash == routing.SlotMap.Hash && _mayLackLease?.Contains(sender) != true);
+            AddAnswer(sender, answer, routing, isRoleTrusted);
         }
     }
 
@@ -88,7 +87,25 @@ internal struct MissProof
             view.Members.Any(member => member.Address == holder) && !view.Members.Any(member => member.Address == holder && member.IsLive);
     }
 
-    public readonly bool HasReplied(PeerAddress member) => Answers.Any(answer => answer.Sender == member);
+    private void AddAnswer(PeerAddress sender, ReadReply reply, RoutingSnapshot routing, bool isRoleTrusted)
+    {
+        // A temporary replica's tombstone counts only if the owners are not a majority. Otherwise later writes may have skipped that
+        // replica.
+        var needsTemporaryReplica = routing.HasTemporaryReplicas && routing.MissingOwners >= routing.SlotMap.OwnerCount;
+        _hasCompleteAnswer |= reply.Role switch
+        {
+            SlotRole.Primary or SlotRole.Replica => isRoleTrusted
+                && (reply.Outcome != ReadOutcome.Miss || reply.SlotMapHash == routing.SlotMap.Hash),
+            SlotRole.NonOwner => reply.Outcome == ReadOutcome.Tombstone && needsTemporaryReplica,
+            _ => false,
+        };
+        if (!_hasCompleteAnswer)
+        {
+            (_answers ??= []).Add(new(sender, reply.Outcome == ReadOutcome.NotMine, reply.Holders));
+        }
+    }
+
+    private readonly bool HasReplied(PeerAddress member) => Answers.Any(answer => answer.Sender == member);
 
     private sealed record Answer(PeerAddress Sender, bool IsRefusal, IReadOnlyList<PeerAddress> Holders);
 }

@@ -73,13 +73,7 @@ internal sealed class ReadAnswers(NodeContext context, PendingRead pending, Rout
     /// <summary>Takes a reply into account. <paramref name="owner"/> is its sender, if that was asked as an owner.</summary>
     public void Consider(PeerReply reply, PeerAddress sender, Member? owner = null)
     {
-        if (reply is ReadReply answer)
-        {
-            // A node that is asked as a holder does not check its lease, so that answer cannot replace the one it has given as an owner.
-            var mayLackLease = owner is null && (_proof.HasReplied(sender) || UnresponsiveAddresses.Contains(sender));
-            _proof.Add(sender, answer, Routing, mayLackLease);
-        }
-
+        _proof.Add(sender, reply, Routing, wasAskedAsOwner: owner is not null);
         switch (reply)
         {
             case PeerFault { Kind: FaultKind.TimedOut } when owner is not null:
@@ -150,8 +144,11 @@ internal sealed class ReadAnswers(NodeContext context, PendingRead pending, Rout
         _hasOwnAnswerWithoutLease = false;
     }
 
-    /// <summary>Each round of requests needs a proof of its own.</summary>
-    public void BeginProof() => (_proof, OwnerWithoutLease) = (default, null);
+    public void BeginProof()
+    {
+        _proof.BeginRound();
+        OwnerWithoutLease = null;
+    }
 
     public void DiscardBest()
     {

@@ -17,9 +17,6 @@ internal sealed class ReadTime(NodeContext context, PendingRead pending)
     public TimeSpan RequestTimeout =>
         Left is var left && left < context.Replication.Timeouts.PrimaryReply ? left : context.Replication.Timeouts.PrimaryReply;
 
-    /// <summary>An unanswered request would take all the time that is left.</summary>
-    public bool AllowsOnlyOneRequest => Left <= context.Replication.Timeouts.PrimaryReply;
-
     public void Restart() => StartedAt = context.Time.GetTimestamp();
 
     /// <summary>
