@@ -27,7 +27,7 @@ internal sealed class GossipLoop : IMembership
     private readonly TimeProvider _time;
     private readonly long _startedAt;
     private readonly SeedConnector _seedConnector;
-    private readonly ClusterSearch _search;
+    private readonly SeedSearch _search;
     private readonly MembershipLog _log;
     private readonly ViewPublisher _views;
     private readonly ConcurrentDictionary<NodeName, long> _heard = new();
@@ -57,7 +57,7 @@ internal sealed class GossipLoop : IMembership
         _seedConnector = new SeedConnector(seeds, time, logger);
         _exchanges = new PushPullCoalescer(time, ExchangeOnceAsync);
         Trial = new NewcomerTrial(RequestAsync, Dial, _timing, time, logger);
-        _search = new ClusterSearch(this, _swim, _seedConnector, settings, time);
+        _search = new SeedSearch(this, _swim, _seedConnector, settings, time);
         _timer = time.CreateDetachedTimer(static loop => ((GossipLoop)loop!).Tick(), this);
 
         transport.Broken += Broke;
@@ -113,7 +113,7 @@ internal sealed class GossipLoop : IMembership
     /// <summary>Why no other node was found; null if the seeds lead only to this node.</summary>
     public string? SeedProblem => _seedConnector.FindProblem(View.Self.Address);
 
-    /// <summary>Starts the loop, and completes as <see cref="ClusterSearch.RunAsync"/> does.</summary>
+    /// <summary>Starts the loop, and completes as <see cref="SeedSearch.RunAsync"/> does.</summary>
     public async Task JoinAsync(CancellationToken cancellationToken)
     {
         await _search.RunAsync(startLoop: () => Step(_ => _isStarted = true), cancellationToken).ConfigureAwait(false);

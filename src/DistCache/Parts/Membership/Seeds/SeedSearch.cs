@@ -3,7 +3,7 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>Finds the cluster through the seeds. Uses <see cref="Swim"/> only in the steps of the <see cref="GossipLoop"/>.</summary>
-internal sealed class ClusterSearch(GossipLoop loop, Swim swim, SeedConnector connector, MembershipSettings settings, TimeProvider time)
+internal sealed class SeedSearch(GossipLoop loop, Swim swim, SeedConnector connector, MembershipSettings settings, TimeProvider time)
 {
     private readonly SeedVacancy _vacancy = new(time);
     private readonly TaskCompletionSource _dialled = new();
