@@ -101,7 +101,7 @@ internal sealed record ReadReply(
     /// <summary>The pooled array that contains <see cref="Value"/>, if there is one.</summary>
     public byte[]? Rented { get; init; }
 
-    /// <summary>The nodes from which an importing owner has not yet got all entries; empty for other roles.</summary>
+    /// <summary>The nodes from which the owner has not yet got all entries: its sources, or former owners that have returned.</summary>
     public IReadOnlyList<PeerAddress> Holders { get; init; } = [];
 
     /// <summary>

@@ -119,10 +119,20 @@ internal sealed class ReadResponder(
             found = ReadLocal(key, buffer, request.Renew, out info, out length);
         }
 
-        // A replica's miss makes readers of every release ask the other owners too.
-        if (found == LookupOutcome.Miss && role == SlotRole.Primary && MayBeOnlyAtReplica(key))
+        if (found == LookupOutcome.Miss && role != SlotRole.NonOwner && MayBeOnlyAtReplica(key))
         {
-            role = SlotRole.Replica;
+            // A replica's miss makes readers of every release ask the other owners too.
+            role = role == SlotRole.Primary ? SlotRole.Replica : role;
+
+            // The import from a returned owner begins only with the next slot map. That owner may not know of a clear yet.
+            if (
+                !request.AsHolder
+                && !_store.Cleared.TryFind(key, out _)
+                && _routingManager.Unresponsive.FindReturnedOwnersOf(slot, routing.View) is [_, ..] returned
+            )
+            {
+                (role, holders) = (SlotRole.Importing, [.. holders.Union(returned)]);
+            }
         }
 
         var isHit = found is LookupOutcome.Hit or LookupOutcome.TooSmall or LookupOutcome.OnDisk;

@@ -76,6 +76,20 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
         }
     }
 
+    /// <summary>The awaited owners of a slot that respond again, but are not back in the slot map yet.</summary>
+    public IReadOnlyList<PeerAddress> FindReturnedOwnersOf(Slot slot, MembershipView view)
+    {
+        lock (_lock)
+        {
+            return
+            [
+                .. _waits
+                    .Where(wait => wait.Owner.Slots.Contains(slot) && IsAwaited(wait) && !IsGone(StateOf(wait.Owner.Identity, view)))
+                    .Select(static wait => wait.Owner.Address),
+            ];
+        }
+    }
+
     /// <summary>Why this node cannot be sure that it has all entries of a slot; null if it can.</summary>
     public SlotDoubt? DoubtOf(Slot slot, RoutingSnapshot routing)
     {
