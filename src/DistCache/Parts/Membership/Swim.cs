@@ -105,7 +105,12 @@ internal sealed class Swim
     {
         var settled = _memberTable.Settling.SettledNames(now.Elapsed);
         var members = _memberTable
-            .Entries.Select(entry => new Member(entry.Record, settled.Contains(entry.Name), entry.IsHeldBack))
+            .Entries.Select(entry => new Member(
+                entry.Record,
+                settled.Contains(entry.Name),
+                entry.IsHeldBack,
+                entry.QuarantinedUntil > now.Elapsed
+            ))
             .OrderBy(member => member.Name)
             .ToImmutableArray();
         return new MembershipView(members.First(member => member.Name == Self.Identity.Name), members);

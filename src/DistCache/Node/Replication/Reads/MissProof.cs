@@ -78,9 +78,13 @@ internal struct MissProof
     public readonly PeerAddress? FindVouchedImporter(MembershipView view)
     {
         var answered = Answers.Where(static answer => !answer.IsRefusal).Select(static answer => answer.Sender).ToHashSet();
+
+        // An owner without its lease names fewer members when it is asked as a holder, so all of its answers count.
         return Answers
-            .FirstOrDefault(answer => answer.Holders.Count > 0 && answer.Holders.All(holder => answered.Contains(holder) || IsGone(holder)))
-            ?.Sender;
+            .SelectMany(static answer => answer.Holders, static (answer, holder) => (answer.Sender, Holder: holder))
+            .GroupBy(static named => named.Sender, static named => named.Holder)
+            .FirstOrDefault(holders => holders.All(holder => answered.Contains(holder) || IsGone(holder)))
+            ?.Key;
 
         // A member that this node does not know yet is not gone.
         bool IsGone(PeerAddress holder) =>

@@ -75,13 +75,23 @@ internal sealed class ReadResponder(
         var isLeased = await lease.ConfirmAsync(before).ConfigureAwait(false);
         var isPartitioned = isLeased && !lease.IsGranted(before, askedAt);
         var reply = await AnswerAsync(request, caller, slot, CheckedRouting(out _), isLeased).ConfigureAwait(false);
-        return isPartitioned && reply is ReadReply { Outcome: ReadOutcome.Miss or ReadOutcome.Tombstone } absent
-            ? absent with
-            {
-                Role = SlotRole.Importing,
-                LacksLease = true,
-            }
-            : reply;
+        if ((isLeased && !isPartitioned) || reply is not ReadReply { Outcome: ReadOutcome.Miss or ReadOutcome.Tombstone } absent)
+        {
+            return reply;
+        }
+
+        // The answers of an importer's holders prove its miss. Without a lease, it may also lack writes that only the other owners have.
+        var others = before
+            .SlotMap.Owners(slot)
+            .ToArray()
+            .Select(owner => before[owner])
+            .Where(owner => owner.IsLive && !before.IsSelf(owner));
+        return absent with
+        {
+            Role = SlotRole.Importing,
+            LacksLease = true,
+            Holders = absent.Holders.Count == 0 ? [] : [.. absent.Holders.Union(others.Select(static owner => owner.Address))],
+        };
     }
 
     private ValueTask<PeerReply> AnswerAsync(ReadRequest request, PendingRead? caller, Slot slot, RoutingSnapshot routing, bool isLeased)
@@ -124,12 +134,8 @@ internal sealed class ReadResponder(
             // A replica's miss makes readers of every release ask the other owners too.
             role = role == SlotRole.Primary ? SlotRole.Replica : role;
 
-            // The import from a returned owner begins only with the next slot map. That owner may not know of a clear yet.
-            if (
-                !request.AsHolder
-                && !_store.Cleared.TryFind(key, out _)
-                && _routingManager.Unresponsive.FindReturnedOwnersOf(slot, routing.View) is [_, ..] returned
-            )
+            // The import from a returned owner begins only with the next slot map.
+            if (!request.AsHolder && _routingManager.Unresponsive.FindReturnedOwnersOf(slot, routing.View) is [_, ..] returned)
             {
                 (role, holders) = (SlotRole.Importing, [.. holders.Union(returned)]);
             }

@@ -76,7 +76,9 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
         }
     }
 
-    /// <summary>The awaited owners of a slot that respond again, but are not back in the slot map yet.</summary>
+    /// <summary>
+    /// The awaited owners of a slot that respond again, and will be in the next slot map. A quarantined member hands its entries off.
+    /// </summary>
     public IReadOnlyList<PeerAddress> FindReturnedOwnersOf(Slot slot, MembershipView view)
     {
         lock (_lock)
@@ -84,8 +86,13 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
             return
             [
                 .. _waits
-                    .Where(wait => wait.Owner.Slots.Contains(slot) && IsAwaited(wait) && !IsGone(StateOf(wait.Owner.Identity, view)))
-                    .Select(static wait => wait.Owner.Address),
+                    .Where(wait => wait.Owner.Slots.Contains(slot) && IsAwaited(wait))
+                    .Select(static wait => wait.Owner)
+                    .Where(owner =>
+                        !IsGone(StateOf(owner.Identity, view))
+                        && view.Find(owner.Identity.Name) is { IsHeldBack: false, IsQuarantined: false }
+                    )
+                    .Select(static owner => owner.Address),
             ];
         }
     }

@@ -9,7 +9,8 @@ namespace DistCache.Membership;
 /// <param name="IsHeldBack">
 /// The member does not respond at the address that it advertises. For this node: the others cannot reach it there.
 /// </param>
-internal sealed record Member(MemberRecord Record, bool IsSettled, bool IsHeldBack = false)
+/// <param name="IsQuarantined">The member has lost its slots repeatedly, and stays out of the slot map for minutes.</param>
+internal sealed record Member(MemberRecord Record, bool IsSettled, bool IsHeldBack = false, bool IsQuarantined = false)
 {
     public NodeName Name => Record.Identity.Name;
 
