@@ -20,7 +20,11 @@ internal sealed class AnsweringMembers(NodeContext context)
     /// <summary>How long an answer counts.</summary>
     private readonly TimeSpan _lease = context.Replication.Timeouts.Lease;
 
+    /// <summary>For each member, the send time of the last ping that it missed although enough others answered theirs.</summary>
+    private readonly ConcurrentDictionary<NodeIdentity, long> _missedAloneAt = new();
+
     private Task _asking = Task.CompletedTask;
+    private Task<bool> _confirming = Task.FromResult(false);
 
     /// <summary>
     /// Whether enough members have answered recently. Pings the members again in the background before their answers expire.
@@ -49,6 +53,53 @@ internal sealed class AnsweringMembers(NodeContext context)
         }
 
         return AnsweredWithin(routing, members, _lease);
+    }
+
+    /// <summary>
+    /// Whether this member has just missed a ping that enough others have answered. It is then not on the larger side of a partition.
+    /// </summary>
+    public bool HasFailedAlone(Member member) =>
+        _missedAloneAt.TryGetValue(member.Record.Identity, out var at)
+        && context.Time.GetElapsedTime(at) < context.Replication.Timeouts.Operation;
+
+    /// <summary>Whether enough members of the slot map answer a ping now. An earlier answer may precede a partition.</summary>
+    public ValueTask<bool> AreEnoughNowAsync(RoutingSnapshot routing)
+    {
+        // Callers that race here only send more pings.
+        if (_confirming is not { IsCompleted: false } confirming)
+        {
+            using var detached = Guard.DetachFromCaller();
+            _confirming = confirming = ConfirmAsync(routing);
+        }
+
+        return confirming.ForOneWaiter();
+    }
+
+    private async Task<bool> ConfirmAsync(RoutingSnapshot routing)
+    {
+        var missing = routing.MinimumMembers(context.Replication) - 1;
+        var pings = routing.Owners.Where(member => !routing.IsSelf(member)).Select(PingAsync).ToList();
+        while (missing > 0 && pings.Count >= missing)
+        {
+            var ended = await Task.WhenAny(pings).ConfigureAwait(false);
+            pings.Remove(ended);
+            missing -= await ended.ConfigureAwait(false) ? 1 : 0;
+        }
+
+        return missing <= 0;
+    }
+
+    private async Task<bool> PingAsync(Member member)
+    {
+        var askedAt = context.Time.GetTimestamp();
+        var probe = await context.PeerClient.ProbeAsync(member, context.Replication.Timeouts.ReplicaReply).ConfigureAwait(false);
+        if (probe.IsAnswered)
+        {
+            _askedAt[member.Record.Identity] = askedAt;
+            _missedAloneAt.TryRemove(member.Record.Identity, out _);
+        }
+
+        return probe.IsAnswered;
     }
 
     private int AnsweredWithin(RoutingSnapshot routing, IReadOnlyCollection<Member> members, TimeSpan within) =>
@@ -81,29 +132,41 @@ internal sealed class AnsweringMembers(NodeContext context)
             {
                 _askedAt.TryRemove(gone, out _);
             }
+
+            foreach (
+                var old in _missedAloneAt.Where(old => context.Time.GetElapsedTime(old.Value) > context.Replication.Timeouts.Operation)
+            )
+            {
+                _missedAloneAt.TryRemove(old);
+            }
         }
 
         var left = routing.OtherServers.Length;
         using (Guard.DetachFromCaller())
         {
-            foreach (var member in routing.OtherServers)
-            {
-                AskOneAsync(member).Forget();
-            }
+            AskAllAsync().Forget();
         }
 
         return done.Task;
 
-        async Task AskOneAsync(Member member)
+        async Task AskAllAsync()
         {
             var askedAt = context.Time.GetTimestamp();
+            Member[] members = [.. routing.OtherServers, .. routing.Owners.Where(static owner => owner.State == MemberState.Dead)];
+            var answers = await Task.WhenAll(members.Select(member => member.IsLive ? AskOneAsync(member) : PingAsync(member)))
+                .ConfigureAwait(false);
+            var silent = members.Where((_, index) => !answers[index]).ToArray();
+            if (routing.Owners.Except(silent).Count() >= routing.MinimumMembers(context.Replication))
+            {
+                Array.ForEach(silent, member => _missedAloneAt[member.Record.Identity] = askedAt);
+            }
+        }
+
+        async Task<bool> AskOneAsync(Member member)
+        {
             try
             {
-                var probe = await context.PeerClient.ProbeAsync(member, context.Replication.Timeouts.ReplicaReply).ConfigureAwait(false);
-                if (probe.IsAnswered)
-                {
-                    _askedAt[member.Record.Identity] = askedAt;
-                }
+                return await PingAsync(member).ConfigureAwait(false);
             }
             finally
             {

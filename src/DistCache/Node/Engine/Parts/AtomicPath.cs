@@ -37,7 +37,7 @@ internal sealed class AtomicPath
             new(batch, context, NewPresent(batch[0].Request.Key), entryWriter, writes.Running, grants);
 
         PresentEntry NewPresent(ReadOnlyMemory<byte> key, bool isUse = true) =>
-            new(key, context, near.OwnLease, copies.Outdated, writes.Handler.Overtaken) { IsUse = isUse };
+            new(key, context, near.OwnLease, copies.Outdated, writes.Handler.Overtaken, writes.Handler.Answering) { IsUse = isUse };
     }
 
     public AtomicLeader Leader { get; }

@@ -8,8 +8,9 @@ namespace DistCache.Replication;
 /// <summary>Delivers a copy in another message than its own, and returns the reply to the copy.</summary>
 /// <param name="to">The receiver.</param>
 /// <param name="copy">The copy's own message.</param>
+/// <param name="isLast">An earlier reply is not enough: see <see cref="AtomicReplicaWriter.DoesAnOwnerObjectAsync"/>.</param>
 /// <param name="send">Sends a message to the receiver.</param>
-internal delegate Task<PeerReply> CopyCarrier(Member to, PeerRequest copy, Func<PeerRequest, Task<PeerReply>> send);
+internal delegate Task<PeerReply> CopyCarrier(Member to, PeerRequest copy, bool isLast, Func<PeerRequest, Task<PeerReply>> send);
 
 /// <summary>
 /// Sends the copies of an atomic operation's result. Each copy names the version <c>madeFrom</c>, from which the result was computed, and
@@ -45,6 +46,8 @@ internal sealed class AtomicReplicaWriter(
     /// nothing of that, so its copy no longer counts.
     /// </summary>
     public Member? Rival { get; private set; }
+
+    private Member[] Owners => Array.ConvertAll(Routing.SlotMap.Owners(Slot.Of(Entry.Key.Span)).ToArray(), index => Routing[index]);
 
     private TimeSpan TimeLeftForSlowMembers => Context.Replication.Timeouts.SlowPeerWait - Context.Time.GetElapsedTime(StartedAt);
 
@@ -85,6 +88,31 @@ internal sealed class AtomicReplicaWriter(
         }
     }
 
+    /// <summary>The other owners that have not confirmed the entry.</summary>
+    public Member[] FindOwnersWithoutEntry() => Array.FindAll(Owners, MayLackEntry);
+
+    /// <summary>
+    /// Sends the entry once more to the owners that have not confirmed it, even if they seem to have failed. A later plain write is no
+    /// objection, because it counts as coming after the operation.
+    /// </summary>
+    public async ValueTask<bool> DoesAnOwnerObjectAsync()
+    {
+        foreach (var owner in FindOwnersWithoutEntry().Where(owner => !Bypassed.Contains(owner.Name)))
+        {
+            Send(new AtomicCopy(new Copy(owner, HasHint: true)) { IsResent = true, IsLast = true });
+        }
+
+        while (Sending.Exists(static sending => sending.Copy is AtomicCopy { IsLast: true }))
+        {
+            await TakeReplyAsync().ConfigureAwait(false);
+        }
+
+        return Ahead.Count > 0 || (Rival is not null && Routing.IsAtomicWrite(Newer));
+    }
+
+    /// <summary>Counts only this node's own entry as stored.</summary>
+    public void DiscountCopies() => Stored = 1;
+
     /// <summary>
     /// After a pause of this node, a timeout says nothing about the owner, which may have taken over. The copies are then resent, so a
     /// temporary replica counts only when no owner objects.
@@ -118,6 +146,9 @@ internal sealed class AtomicReplicaWriter(
         var atomic = AtomicCopy.Of(copy);
         switch (reply)
         {
+            case ReplicateReply { Outcome: ReplicateOutcome.Applied } when HasReached(copy.To):
+                // The last copy and an earlier one were under way together.
+                break;
             case ReplicateReply { Outcome: ReplicateOutcome.Applied } when atomic is { IsResent: true, IsTemporary: true }:
                 _unconfirmed++;
                 NoteReached(copy.To);
@@ -157,15 +188,13 @@ internal sealed class AtomicReplicaWriter(
 
     private bool IsEnough(int needed) => Stored >= needed || Ahead.Count > 0;
 
+    private bool MayLackEntry(Member member) => !Routing.IsSelf(member) && !HasReached(member);
+
     private bool TryResend(int count, Member? only)
     {
-        var slot = Slot.Of(Entry.Key.Span);
-        var owners = Routing.SlotMap.Owners(slot).ToArray().Select(index => Routing[index]).ToList();
-        var slow = (only is null ? owners.Concat(TemporaryReplicas(Routing, slot)) : [only]).Where(member =>
-            !Routing.IsSelf(member)
-            && !HasReached(member)
-            && _hopeless?.Contains(member) != true
-            && Context.SlowPeers.MayAnswer(member.Record.Identity, StartedAt)
+        var owners = Owners;
+        var slow = (only is null ? owners.Concat(TemporaryReplicas(Routing, Slot.Of(Entry.Key.Span))) : [only]).Where(member =>
+            MayLackEntry(member) && _hopeless?.Contains(member) != true && Context.SlowPeers.MayAnswer(member.Record.Identity, StartedAt)
         );
         foreach (var member in TimeLeftForSlowMembers > TimeSpan.Zero && Rival is null ? slow.Take(count) : [])
         {
@@ -183,7 +212,7 @@ internal sealed class AtomicReplicaWriter(
         && !overtaken.TryInclude(held);
 
     private Task<PeerReply> CarryAsync(AtomicCopy copy, PeerRequest request) =>
-        _carrier!(copy.To, request, message => SendAsync(copy, message));
+        _carrier!(copy.To, request, copy.IsLast, message => SendAsync(copy, message));
 
     private Task<PeerReply> SendAsync(AtomicCopy copy, PeerRequest request)
     {
@@ -191,6 +220,11 @@ internal sealed class AtomicReplicaWriter(
         if (!copy.IsResent)
         {
             return SendAsync(copy, request, timeouts);
+        }
+
+        if (copy.IsLast)
+        {
+            return Context.PeerClient.SendAsync(copy.To, request, Routing, timeouts.ReplicaReply, CancellationToken.None).AsTask();
         }
 
         var timeout = TimeLeftForSlowMembers is var left && left < timeouts.Operation ? left : timeouts.Operation;
@@ -210,6 +244,9 @@ internal sealed class AtomicReplicaWriter(
 
         /// <summary>The receiver is slow, and may have got an earlier copy.</summary>
         public bool IsResent { get; init; }
+
+        /// <summary>A resent copy with a short timeout of its own, because the time for slow members may be over.</summary>
+        public bool IsLast { get; init; }
 
         public static AtomicCopy Of(Copy copy) => copy as AtomicCopy ?? new(copy);
     }

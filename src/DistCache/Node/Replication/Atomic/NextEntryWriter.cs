@@ -1,6 +1,7 @@
 using System.Buffers;
 using DistCache.Entries;
 using DistCache.Guarding;
+using DistCache.Membership;
 using DistCache.Near;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -169,7 +170,7 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
     {
         copies.Bypassed = present.Bypassed;
         copies.SendToOwners(except: present.PrecedingOwner);
-        await copies.WaitForSlowMembersAsync(() => CopiesNeeded(present.Key.Span, routing)).ConfigureAwait(false);
+        await WaitForCopiesAsync(copies, routing).ConfigureAwait(false);
         await nearCopiesDropped.ConfigureAwait(false);
         var local = present.ReadLocal().Version;
         var isSuperseded = local != version;
@@ -182,8 +183,7 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
         await replicaWrites.RevokeUnreachedAsync(copies).ConfigureAwait(false);
 
         // A plain write counts as coming after this operation. Another leader's operation does so only if it was computed from this one.
-        var isFollowed =
-            copies.Ahead.Count > 0 && isSuperseded && (!routing.IsAtomicWrite(local) || replicaWrites.TraceBack(local, version) == version);
+        var isFollowed = copies.Ahead.Count > 0 && isSuperseded && !IsOverruled(version, local, routing);
 
         // A member that failed meanwhile is no longer reachable, and not needed either.
         var hasTooFewCopies = copies.Stored < CopiesNeeded(present.Key.Span, routing) && !isFollowed;
@@ -198,9 +198,47 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
     }
 
     /// <summary>
+    /// Waits for the copies that an atomic operation needs. With <c>MinimumMembers</c>, temporary replicas do not count if an owner without
+    /// the entry may lead the key on the other side of a partition.
+    /// </summary>
+    public async ValueTask WaitForCopiesAsync(AtomicReplicaWriter copies, RoutingSnapshot routing)
+    {
+        var needed = () => CopiesNeeded(copies.Entry.Key.Span, routing);
+        await copies.WaitForSlowMembersAsync(needed).ConfigureAwait(false);
+        if (context.Replication.MinimumMembers <= 1 || copies.Ahead.Count > 0)
+        {
+            return;
+        }
+
+        var lacking = copies.FindOwnersWithoutEntry();
+        if (
+            routing.SlotMap.OwnerCount - lacking.Length < needed()
+            && (
+                await MayBeSplitOffAsync(lacking, copies, routing).ConfigureAwait(false)
+                || IsOverruled(copies.Entry.Version, context.Store.VersionOf(copies.Entry.Key.Span), routing)
+            )
+        )
+        {
+            copies.DiscountCopies();
+        }
+    }
+
+    /// <summary>The wait for a failed copy gives a partition the time to heal, so enough answers alone do not rule one out.</summary>
+    private async ValueTask<bool> MayBeSplitOffAsync(Member[] owners, AtomicReplicaWriter copies, RoutingSnapshot routing) =>
+        !owners.All(replicaWrites.Answering.HasFailedAlone)
+        && (
+            !await replicaWrites.Answering.AreEnoughNowAsync(routing).ConfigureAwait(false)
+            || (copies.HasFailed && await copies.DoesAnOwnerObjectAsync().ConfigureAwait(false))
+        );
+
+    /// <summary>Whether this node's entry is now another leader's, and not known to be computed from this node's attempt.</summary>
+    private bool IsOverruled(EntryVersion attempt, EntryVersion local, RoutingSnapshot routing) =>
+        local != attempt && routing.IsAtomicWrite(local) && replicaWrites.TraceBack(local, attempt) != attempt;
+
+    /// <summary>
     /// The copies that an atomic operation needs: at least a majority, even with <c>WriteAck.Primary</c>, because the next operation is
     /// computed from the result. A member that has not answered recently still counts until the membership suspects it. Otherwise two nodes
-    /// that are slow to answer each other could both go on alone.
+    /// that are slow to answer each other could both go on alone. At least <c>MinimumMembers</c> members count.
     /// </summary>
     public int CopiesNeeded(ReadOnlySpan<byte> key, RoutingSnapshot routing)
     {
@@ -218,7 +256,7 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
                 context.Replication.WriteAck == WriteAck.All ? WriteAck.All : WriteAck.Majority,
                 routing.SlotMap.ReplicaCount
             ),
-            alive
+            Math.Max(alive, context.Replication.MinimumMembers)
         );
     }
 

@@ -16,7 +16,8 @@ internal sealed class PresentEntry(
     NodeContext context,
     NodeLease lease,
     OutdatedCopies outdated,
-    OvertakenWrites overtaken
+    OvertakenWrites overtaken,
+    AnsweringMembers answering
 )
 {
     /// <summary>The versions of abandoned attempts. They must be replaced, and no entry may be computed from them.</summary>
@@ -91,6 +92,15 @@ internal sealed class PresentEntry(
             return false;
         }
 
+        if (UnusableReplicas(routing) is [_, ..] unusable)
+        {
+            await AskAsync(routing, unusable).ConfigureAwait(false);
+            if (_isContested)
+            {
+                return false;
+            }
+        }
+
         Refresh();
 
         Doubt = heedsUnresponsiveOwners ? context.Routing.Unresponsive.DoubtOf(Slot, routing) : null;
@@ -113,6 +123,12 @@ internal sealed class PresentEntry(
         if (HasAbandonedAttempts && author is not null && context.PeerClient.IsUsable(author) && !needed.Contains(author))
         {
             await AskAsync(routing, [author]).ConfigureAwait(false);
+        }
+
+        // The member that rejected an attempt may have imported it since. A temporary replica still has the entry that it replaced.
+        if (answered.Count == needed.Count && Held.Version < _lostAgainst && routing.IsAtomicWrite(_lostAgainst))
+        {
+            await AskAsync(routing, [.. routing.OtherServers.Except(needed)]).ConfigureAwait(false);
         }
 
         // A rejected attempt must not stay here, because its version can win. Other members may have the entry that it lost against.
@@ -283,6 +299,23 @@ internal sealed class PresentEntry(
         2 * owners > routing.SlotMap.OwnerCount
         && routing.SlotMap.OwnerCount > 2
         && Quorum.OwnersOfEachWrite(context.Replication.WriteAck, context.PeerClient, routing) == routing.SlotMap.OwnerCount;
+
+    /// <summary>
+    /// The later owners that only seem to have failed if a partition has just healed. One of them may have led the key on the side with
+    /// <c>MinimumMembers</c>. Its objection would come too late, because a temporary replica can spread the attempt's higher version first.
+    /// </summary>
+    private Member[] UnusableReplicas(RoutingSnapshot routing) =>
+        context.Replication.MinimumMembers <= 1 || HasAbandonedAttempts || KeySpaces.Has(Key.Span, KeyTraits.LooseCopies)
+            ? []
+            :
+            [
+                .. routing
+                    .SlotMap.Owners(Slot)
+                    .ToArray()
+                    .Select(owner => routing[owner])
+                    .SkipWhile(owner => !routing.IsSelf(owner))
+                    .Where(owner => !context.PeerClient.IsReachable(owner, routing) && !answering.HasFailedAlone(owner)),
+            ];
 
     private IEnumerable<Member> LiveReplicas(RoutingSnapshot routing) =>
         routing.SlotMap.Owners(Slot)[1..].ToArray().Select(owner => routing[owner]).Where(static owner => owner.State == MemberState.Alive);

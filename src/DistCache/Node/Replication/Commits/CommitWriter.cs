@@ -104,14 +104,13 @@ internal sealed class CommitWriter(
     private async Task<bool> WaitAsync(CommitWrite write, AtomicReplicaWriter copies, RoutingSnapshot routing)
     {
         copies.Bypassed = write.Present.Bypassed;
-        var needed = () => entryWriter.CopiesNeeded(write.Entry.Key.Span, routing);
-        await copies.WaitForSlowMembersAsync(needed).ConfigureAwait(false);
+        await entryWriter.WaitForCopiesAsync(copies, routing).ConfigureAwait(false);
         await replicaWrites.RevokeUnreachedAsync(copies).ConfigureAwait(false);
 
         // The atomic operation of another leader stays too. But it depends on the earlier value, so it cannot count as coming after the
         // commit.
         return copies.Ahead.Count == 0
-            ? copies.Stored >= needed()
+            ? copies.Stored >= entryWriter.CopiesNeeded(write.Entry.Key.Span, routing)
             : await KeepRacingWriteAsync(write, copies, routing).ConfigureAwait(false) && !routing.IsAtomicWrite(copies.Newer);
     }
 
