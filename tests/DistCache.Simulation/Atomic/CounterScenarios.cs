@@ -83,6 +83,33 @@ public sealed class CounterScenarios
         Assert.That(CacheCluster.CacheOf(slow).Store.VersionOf("k"u8), Is.EqualTo(CacheCluster.CacheOf(primary).Store.VersionOf("k"u8)));
     }
 
+    /// <summary>The larger side has the third owner, and goes on from its entry under the next slot map.</summary>
+    [Test]
+    public void Increment_ThatOnlyTwoOwnersOnTheSmallerSideStore_IsNotAcknowledged()
+    {
+        using var cluster = new CacheCluster(5, options: new ReplicationOptions { ReplicaCount = 2, MinimumMembers = 3 }).Form();
+        var history = new KeyHistory(cluster, "k");
+        var owners = cluster.OwnersOf("k", cluster.Nodes[0]);
+        Assert.That(Run(cluster, history.IncrementAsync(owners[0], 1)).Number, Is.EqualTo(1));
+
+        cluster.Members.Cut([owners[0], owners[1]], cluster.Members.Others(owners[0], owners[1]));
+
+        Assert.That(Run(cluster, history.IncrementAsync(owners[0], 1)).Outcome, Is.EqualTo(AtomicOutcome.Unknown));
+    }
+
+    [Test]
+    public void Increment_WithMinimumMembers_DoesNotWaitForTheSlowestReplica()
+    {
+        using var cluster = new CacheCluster(5, options: new ReplicationOptions { ReplicaCount = 2, MinimumMembers = 3 }).Form();
+        var history = new KeyHistory(cluster, "k");
+        var owners = cluster.OwnersOf("k", cluster.Nodes[0]);
+        cluster.Members.Network[owners[0].Address, owners[2].Address] = new Link(Second / 20, Second / 20);
+
+        Assert.That(Run(cluster, history.IncrementAsync(owners[0], 1)).Number, Is.EqualTo(1));
+
+        Assert.That(CacheCluster.CacheOf(owners[2]).Store.VersionOf("k"u8), Is.Default);
+    }
+
     /// <summary>Each caller makes one change after another.</summary>
     private static void Load(CacheCluster cluster, TimeSpan time, int callersPerNode, Func<SimulatedNode, Task<AtomicReply>> change)
     {

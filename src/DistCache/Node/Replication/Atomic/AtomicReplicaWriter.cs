@@ -28,6 +28,8 @@ internal sealed class AtomicReplicaWriter(
     OvertakenWrites overtaken
 ) : ReplicaWriter(context, entry, buffer, routing, limit, stalled, hints)
 {
+    private static readonly TimeSpan TimerResolution = TimeSpan.FromMilliseconds(1);
+
     /// <summary>The members that have rejected their copy, or could not be reached. Another copy would not help.</summary>
     private List<Member>? _hopeless;
     private CopyCarrier? _carrier;
@@ -85,6 +87,23 @@ internal sealed class AtomicReplicaWriter(
             {
                 (Stored, _unconfirmed) = (Stored + _unconfirmed, 0);
             }
+        }
+    }
+
+    /// <summary>Waits for the remaining owners for about as long as the copies have taken so far.</summary>
+    public async ValueTask WaitBrieflyForOwnersAsync()
+    {
+        using var ended = new CancellationTokenSource(Context.Time.GetElapsedTime(StartedAt) + TimerResolution, Context.Time);
+        while (Sending.Exists(static sending => !sending.Copy.IsTemporary))
+        {
+            Task replied = WhenAnyReplies();
+            await replied.WaitAsync(ended.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!replied.IsCompleted)
+            {
+                return;
+            }
+
+            await TakeReplyAsync().ConfigureAwait(false);
         }
     }
 

@@ -1,7 +1,6 @@
 using System.Buffers;
 using DistCache.Entries;
 using DistCache.Guarding;
-using DistCache.Membership;
 using DistCache.Near;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -198,24 +197,23 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
     }
 
     /// <summary>
-    /// Waits for the copies that an atomic operation needs. With <c>MinimumMembers</c>, temporary replicas do not count if an owner without
-    /// the entry may lead the key on the other side of a partition.
+    /// Waits for the copies that an atomic operation needs. With <c>MinimumMembers</c>, they do not count if an owner without the entry
+    /// may lead the key on the other side of a partition.
     /// </summary>
     public async ValueTask WaitForCopiesAsync(AtomicReplicaWriter copies, RoutingSnapshot routing)
     {
         var needed = () => CopiesNeeded(copies.Entry.Key.Span, routing);
         await copies.WaitForSlowMembersAsync(needed).ConfigureAwait(false);
-        if (context.Replication.MinimumMembers <= 1 || copies.Ahead.Count > 0)
+        if (context.Replication.MinimumMembers <= 1 || copies.Ahead.Count > 0 || needed() == 1)
         {
             return;
         }
 
-        var lacking = copies.FindOwnersWithoutEntry();
         if (
-            routing.SlotMap.OwnerCount - lacking.Length < needed()
-            && (
-                await MayBeSplitOffAsync(lacking, copies, routing).ConfigureAwait(false)
-                || IsOverruled(copies.Entry.Version, context.Store.VersionOf(copies.Entry.Key.Span), routing)
+            await MayBeSplitOffAsync(copies, routing).ConfigureAwait(false)
+            || (
+                routing.SlotMap.OwnerCount - copies.FindOwnersWithoutEntry().Length < needed()
+                && IsOverruled(copies.Entry.Version, context.Store.VersionOf(copies.Entry.Key.Span), routing)
             )
         )
         {
@@ -223,13 +221,24 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
         }
     }
 
-    /// <summary>The wait for a failed copy gives a partition the time to heal, so enough answers alone do not rule one out.</summary>
-    private async ValueTask<bool> MayBeSplitOffAsync(Member[] owners, AtomicReplicaWriter copies, RoutingSnapshot routing) =>
-        !owners.All(replicaWrites.Answering.HasFailedAlone)
-        && (
-            !await replicaWrites.Answering.AreEnoughNowAsync(routing).ConfigureAwait(false)
-            || (copies.HasFailed && await copies.DoesAnOwnerObjectAsync().ConfigureAwait(false))
-        );
+    private async ValueTask<bool> MayBeSplitOffAsync(AtomicReplicaWriter copies, RoutingSnapshot routing)
+    {
+        if (!MayMissOwner())
+        {
+            return false;
+        }
+
+        await copies.WaitBrieflyForOwnersAsync().ConfigureAwait(false);
+
+        // The wait for a failed copy gives a partition the time to heal, so enough answers alone do not rule one out.
+        return MayMissOwner()
+            && (
+                !await replicaWrites.Answering.AreEnoughNowAsync(routing).ConfigureAwait(false)
+                || (copies.HasFailed && await copies.DoesAnOwnerObjectAsync().ConfigureAwait(false))
+            );
+
+        bool MayMissOwner() => !copies.FindOwnersWithoutEntry().All(replicaWrites.Answering.HasFailedAlone);
+    }
 
     /// <summary>Whether this node's entry is now another leader's, and not known to be computed from this node's attempt.</summary>
     private bool IsOverruled(EntryVersion attempt, EntryVersion local, RoutingSnapshot routing) =>
