@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -93,7 +94,7 @@ internal sealed class AtomicReplicaWriter(
     /// <summary>Waits for the remaining owners for about as long as the copies have taken so far.</summary>
     public async ValueTask WaitBrieflyForOwnersAsync()
     {
-        using var ended = new CancellationTokenSource(Context.Time.GetElapsedTime(StartedAt) + TimerResolution, Context.Time);
+        using var ended = new TimeLimit(Context.Time.GetElapsedTime(StartedAt) + TimerResolution, Context.Time);
         while (Sending.Exists(static sending => !sending.Copy.IsTemporary))
         {
             Task replied = WhenAnyReplies();
