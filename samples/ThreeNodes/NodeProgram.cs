@@ -17,7 +17,7 @@ internal static class NodeProgram
     /// <summary>An upper bound for the size of an entry: key, largest value and overhead.</summary>
     private const long BufferPerKeyBytes = 1_400;
 
-    private const long BufferBytes = 256L << 20;
+    private const long BufferBytes = 64L << 20;
 
     public static async Task<int> RunAsync(NodeArguments arguments)
     {

@@ -29,7 +29,10 @@ internal sealed class EngineMemory : IDisposable
         {
             SweepTimers = seams.EntriesOutliveProcess ? null : seams.LocalSweepTime,
         };
-        NearStore = Budget.ForNearCopies > 0 ? new EntryStore(Budget.ForNearCopies, Eviction.Lru, time, null, seams.StoreLayout) : null;
+        NearStore =
+            Budget.ForNearCopies > 0
+                ? new EntryStore(Budget.ForNearCopies, Eviction.Lru, time, null, seams.StoreLayout) { HoldsNearCopies = true }
+                : null;
     }
 
     public MemoryBudget Budget { get; }

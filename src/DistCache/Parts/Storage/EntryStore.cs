@@ -87,6 +87,9 @@ internal sealed class EntryStore : IDisposable
     /// <summary>Creates the timer of the sweep; null for the clock of expiration.</summary>
     public TimeProvider? SweepTimers { get; init; }
 
+    /// <summary>The store has only copies of other nodes' entries, so the metrics omit what it removes.</summary>
+    public bool HoldsNearCopies { get; init; }
+
     public long SizeLimit { get; }
 
     public Eviction Eviction { get; }

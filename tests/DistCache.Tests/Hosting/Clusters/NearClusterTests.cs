@@ -109,6 +109,28 @@ internal sealed class NearClusterTests
         }
     }
 
+    /// <summary>Operators take this metric for lost entries, but the owners still have the entry of a dropped copy.</summary>
+    [Test]
+    [NonParallelizable]
+    public async Task Copies_ThatAreEvicted_DoNotCountAsRemovedEntries(CancellationToken token)
+    {
+        const int Limit = 2 << 20;
+        using var removed = Instruments.Collect("distcache.memory.removed");
+        var (writer, reader) = await StartAsync(token, static options => options.Near.SizeLimit = Limit);
+        var memory = _cluster[1].Services.GetRequiredService<Node>().Engine.Memory;
+        var keys = KeysOfTheWriter(2 * Limit / 4_000);
+        await Task.WhenAll(keys.Select(key => writer.SetAsync(key, new byte[4_000], NodeRegistration.Forever, token)));
+        while (memory.NearStore!.Statistics.EvictedForSize == 0)
+        {
+            await Task.WhenAll(keys.Select(key => reader.GetAsync(key, token)));
+        }
+
+        memory.NearStore.Sweep();
+        memory.Store.Sweep();
+
+        Assert.That(removed.Sum("size"), Is.Zero);
+    }
+
     /// <summary>Nothing else ends this copy: the owners do not announce what they evict.</summary>
     [Test]
     public async Task Copy_OfAnEntryThatItsOwnersHaveEvicted_EndsWithItsExpiration(CancellationToken token)

@@ -76,7 +76,10 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
             AgeClears(Interlocked.Exchange(ref _ticks, 0));
             FreeMemory(now);
             state.Dead.RenewCredit();
-            Report(store.Statistics);
+            if (!store.HoldsNearCopies)
+            {
+                Report(store.Statistics);
+            }
         }
         catch (ObjectDisposedException)
         {
