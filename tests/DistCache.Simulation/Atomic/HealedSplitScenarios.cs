@@ -17,12 +17,23 @@ namespace DistCache.Simulation.Atomic;
 [TestFixture(5, 1, 0)]
 [TestFixture(5, 1, 1)]
 [TestFixture(5, 1, 2)]
+[TestFixture(5, 2, 0)]
+[TestFixture(7, 1, 0)]
 public sealed class HealedSplitScenarios(int servers, int replicas, int companion)
 {
     private const string Increment = "INCR {k}a";
     private const string Transaction = "INCR {k}a; INCR {k}b";
 
     private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>Why the primary does not reach the replica when the split ends.</summary>
+    public enum Absence
+    {
+        LinkStaysCut,
+        Paused,
+        Crashed,
+        PausedWithItsCopy,
+    }
 
     [Test]
     [ShortRun]
@@ -35,6 +46,65 @@ public sealed class HealedSplitScenarios(int servers, int replicas, int companio
         [Values(Increment, Transaction)] string line,
         [Range(1, 4)] int seed
     ) => RunEachSplit(line, seed, isUnderWay: false);
+
+    [Test]
+    [ShortRun]
+    public void Updates_OfThePrimaryWhileTheReplicaStaysAway_ReplaceNoOther(
+        [Values(Increment, Transaction)] string line,
+        [Values(Absence.LinkStaysCut, Absence.Paused, Absence.Crashed)] Absence absence,
+        [Range(1, 2)] int seed
+    ) => RunEachSplit(line, seed, isUnderWay: false, absence);
+
+    /// <summary>The split lasts 5 to 10 s, so that the primary has declared the larger side dead.</summary>
+    [Test]
+    [ShortRun]
+    public void Updates_OfThePrimaryWhileBothCopiesArePaused_ReplaceNoOther(
+        [Values(Increment, Transaction)] string line,
+        [Range(1, 2)] int seed
+    ) =>
+        AssertNoneLost(
+            Enumerable.Range(10, 11).Select(halves => Run(line, seed, steps: 10 * halves, isUnderWay: false, Absence.PausedWithItsCopy))
+        );
+
+    /// <summary>The primary hears the smaller side's accusations, but has missed nothing.</summary>
+    [Test]
+    public void Primary_OnTheLargerSideOfASplitThatBeginsInOneDirection_GoesOn([Range(1, 3)] int seed)
+    {
+        using var port = Form(seed);
+        Assert.That(port.Ask(Increment), Is.EqualTo("1"));
+        var smaller = SmallerSideWithReplica(port);
+        var larger = port.Cluster.Members.Others(smaller).ToArray();
+        foreach (var (from, to) in larger.SelectMany(_ => smaller, static (from, to) => (from, to)))
+        {
+            port.Simulation.Network[from.Address, to.Address] = Link.Cut;
+        }
+
+        port.Simulation.Run(TimeSpan.FromSeconds(3));
+        port.Cluster.Members.Cut(smaller, larger);
+        port.Simulation.Run(TimeSpan.FromSeconds(10));
+
+        Assert.That(port.Await(PortCluster.RunAsync(port.Leader, Increment)), Is.EqualTo("2"));
+    }
+
+    /// <summary>The primary was suspected in the first split. That must not make it doubt its entry in the second.</summary>
+    [Test]
+    public void Primary_OnTheLargerSideOfALaterSplit_GoesOnWithoutItsReplica()
+    {
+        using var port = Form(seed: 1);
+        var owners = port.Cluster.OwnersOf("k", port.Leader);
+        Split(port, owners);
+        var calls = Repeat(port, owners[1], Increment, count: 100, Step);
+        port.Simulation.Network.Heal();
+        port.Await(Task.WhenAll(calls));
+        port.Cluster.Settle();
+        var count = int.Parse(port.Ask("INCRBY {k}a 0"), CultureInfo.InvariantCulture);
+
+        var smaller = SmallerSideWithReplica(port);
+        port.Cluster.Members.Cut(smaller, port.Cluster.Members.Others(smaller));
+        var replies = port.Await(Task.WhenAll(Repeat(port, port.Leader, Increment, count: 40, 4 * Step)));
+
+        Assert.That(replies, Is.EquivalentTo(Enumerable.Range(count + 1, 40).Select(static number => $"{number}")));
+    }
 
     /// <summary>The copy to the crashed replica fails at once, so the answers from before the split are still recent.</summary>
     [Test]
@@ -78,9 +148,16 @@ public sealed class HealedSplitScenarios(int servers, int replicas, int companio
         Assert.That(replies, Has.Count.GreaterThan(30).And.All.EqualTo("OK"));
     }
 
+    private static void AssertNoneLost(IEnumerable<Outcome> runs) =>
+        Assert.That(
+            runs.Where(static run => run.Count < run.Acknowledged || run.Count > run.Acknowledged + run.Unknown).ToList(),
+            Is.Empty
+        );
+
     private static bool IsAcknowledged(Task<string> call) => call.IsCompleted && (call.Result == "OK" || long.TryParse(call.Result, out _));
 
-    private static bool IsRefused(Task<string> call) => call.Result.StartsWith("ERR nothing was changed", StringComparison.Ordinal);
+    private static bool IsRefused(Task<string> call) =>
+        call.IsCompleted && call.Result.StartsWith("ERR nothing was changed", StringComparison.Ordinal);
 
     private static bool IsCopy(object message) => message is StampedRequest { Request: AtomicCopyRequest or CommitCopyRequest };
 
@@ -107,8 +184,40 @@ public sealed class HealedSplitScenarios(int servers, int replicas, int companio
         return calls;
     }
 
+    /// <summary>Returns the nodes that it has paused.</summary>
+    private static SimulatedNode[] KeepAway(PortCluster port, SimulatedNode replica, Absence absence)
+    {
+        var latest = CacheCluster.CacheOf(replica).Store.VersionOf("{k}a"u8);
+        SimulatedNode[] paused = absence switch
+        {
+            Absence.Paused => [replica],
+            Absence.PausedWithItsCopy =>
+            [
+                .. port.Cluster.Nodes.Where(node => node != port.Leader && CacheCluster.CacheOf(node).Store.VersionOf("{k}a"u8) == latest),
+            ],
+            _ => [],
+        };
+        Array.ForEach(paused, static node => node.Pause());
+        if (absence == Absence.Crashed)
+        {
+            replica.Crash(isMachineOff: true);
+        }
+        else if (absence == Absence.LinkStaysCut)
+        {
+            port.Cluster.Members.Cut([port.Leader], [replica]);
+        }
+
+        return paused;
+    }
+
     private PortCluster Form(int seed) =>
         new(new(servers, seed, options: new() { ReplicaCount = replicas, MinimumMembers = (servers / 2) + 1 }));
+
+    private SimulatedNode[] SmallerSideWithReplica(PortCluster port)
+    {
+        var owners = port.Cluster.OwnersOf("k", port.Leader);
+        return [.. port.Cluster.Nodes.Except(owners).Prepend(owners[1]).Take((servers - 1) / 2)];
+    }
 
     private void Split(PortCluster port, IEnumerable<SimulatedNode> owners)
     {
@@ -116,15 +225,19 @@ public sealed class HealedSplitScenarios(int servers, int replicas, int companio
         port.Cluster.Members.Cut(smaller, port.Cluster.Members.Others(smaller));
     }
 
-    private void RunEachSplit(string line, int seed, bool isUnderWay)
+    private void RunEachSplit(string line, int seed, bool isUnderWay, Absence? absence = null)
     {
-        var runs = Enumerable.Range(10, 30).Select(tenths => Run(line, seed, steps: 2 * tenths, isUnderWay)).ToList();
+        var runs = Enumerable.Range(10, 30).Select(tenths => Run(line, seed, steps: 2 * tenths, isUnderWay, absence)).ToList();
 
-        Assert.That(runs.Where(static run => run.Count < run.Acknowledged || run.Count > run.Acknowledged + run.Unknown), Is.Empty);
+        AssertNoneLost(runs);
         Assert.That(runs[^1].DuringSplit, Is.Positive, "The larger side goes on.");
+        if (absence is not null)
+        {
+            Assert.That(runs[0].ByPrimary, Is.GreaterThan(1), "The primary goes on without its replica.");
+        }
     }
 
-    private Outcome Run(string line, int seed, int steps, bool isUnderWay)
+    private Outcome Run(string line, int seed, int steps, bool isUnderWay, Absence? absence)
     {
         using var port = Form(seed);
         var owners = port.Cluster.OwnersOf("k", port.Leader);
@@ -139,7 +252,14 @@ public sealed class HealedSplitScenarios(int servers, int replicas, int companio
         var ofReplica = Repeat(port, owners[1], line, steps, Step);
         var duringSplit = ofReplica.Count(IsAcknowledged);
         port.Simulation.Network.Heal();
-        if (!isUnderWay)
+        if (absence is not null)
+        {
+            var paused = KeepAway(port, owners[1], absence.Value);
+            calls.AddRange(Repeat(port, port.Leader, line, count: 80, Step));
+            port.Simulation.Network.Heal();
+            Array.ForEach(paused, static node => node.Resume());
+        }
+        else if (!isUnderWay)
         {
             calls.AddRange(Repeat(port, port.Leader, line, count: 40, Step / 5));
         }
@@ -151,16 +271,17 @@ public sealed class HealedSplitScenarios(int servers, int replicas, int companio
             port.Simulation.Network.Heal();
         }
 
+        port.Await(Task.WhenAll(absence == Absence.Crashed ? calls : calls.Concat(ofReplica)));
+        var byPrimary = calls.Count(IsAcknowledged);
         calls.AddRange(ofReplica);
-        port.Await(Task.WhenAll(calls));
         port.Simulation.Run(TimeSpan.FromSeconds(2));
         port.Cluster.Settle();
         port.Cluster.CheckErrors();
         var count = port.Ask("INCRBY {k}a 0");
         Assert.That(port.Ask("INCRBY {k}b 0"), Is.EqualTo(line == Transaction ? count : "0"), $"After {steps} steps");
         var unknown = calls.Count(static call => !IsAcknowledged(call) && !IsRefused(call));
-        return new(steps, duringSplit, calls.Count(IsAcknowledged), unknown, int.Parse(count, CultureInfo.InvariantCulture));
+        return new(steps, duringSplit, byPrimary, calls.Count(IsAcknowledged), unknown, int.Parse(count, CultureInfo.InvariantCulture));
     }
 
-    private sealed record Outcome(int Steps, int DuringSplit, int Acknowledged, int Unknown, int Count);
+    private sealed record Outcome(int Steps, int DuringSplit, int ByPrimary, int Acknowledged, int Unknown, int Count);
 }

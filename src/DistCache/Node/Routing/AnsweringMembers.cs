@@ -23,6 +23,9 @@ internal sealed class AnsweringMembers(NodeContext context)
     /// <summary>For each member, the send time of the last ping that it missed although enough others answered theirs.</summary>
     private readonly ConcurrentDictionary<NodeIdentity, long> _missedAloneAt = new();
 
+    /// <summary>The members whose last answer had an <see cref="Ack.Suspicion"/>.</summary>
+    private readonly ConcurrentDictionary<NodeIdentity, uint> _suspicions = new();
+
     private Task _asking = Task.CompletedTask;
     private Task<bool> _confirming = Task.FromResult(false);
 
@@ -62,6 +65,17 @@ internal sealed class AnsweringMembers(NodeContext context)
         _missedAloneAt.TryGetValue(member.Record.Identity, out var at)
         && context.Time.GetElapsedTime(at) < context.Replication.Timeouts.Operation;
 
+    /// <summary>
+    /// Whether this node was suspected without knowing it in this routing. After a partition, one of the members that have answered was on
+    /// the larger side, and suspects this node until it has refuted that.
+    /// </summary>
+    public bool IsSuspected(RoutingSnapshot routing)
+    {
+        var refutation = routing.View.Self.Record.Refutation;
+        return context.Routing.Current.View.Self.Record.Refutation > refutation
+            || _suspicions.Any(suspicion => suspicion.Value >= refutation && HasAnsweredWithin(suspicion.Key, _lease));
+    }
+
     /// <summary>Whether enough members of the slot map answer a ping now. An earlier answer may precede a partition.</summary>
     public ValueTask<bool> AreEnoughNowAsync(RoutingSnapshot routing)
     {
@@ -95,6 +109,16 @@ internal sealed class AnsweringMembers(NodeContext context)
         var probe = await context.PeerClient.ProbeAsync(member, context.Replication.Timeouts.ReplicaReply).ConfigureAwait(false);
         if (probe.IsAnswered)
         {
+            // Before the answer counts.
+            if (probe.Suspicion is { } suspicion)
+            {
+                _suspicions[member.Record.Identity] = suspicion;
+            }
+            else
+            {
+                _suspicions.TryRemove(member.Record.Identity, out _);
+            }
+
             _askedAt[member.Record.Identity] = askedAt;
             _missedAloneAt.TryRemove(member.Record.Identity, out _);
         }
@@ -104,13 +128,11 @@ internal sealed class AnsweringMembers(NodeContext context)
 
     private int AnsweredWithin(RoutingSnapshot routing, IReadOnlyCollection<Member> members, TimeSpan within) =>
         members.Count(member =>
-            routing.IsSelf(member)
-            || (
-                context.PeerClient.IsUsable(member)
-                && _askedAt.TryGetValue(member.Record.Identity, out var askedAt)
-                && context.Time.GetElapsedTime(askedAt) < within
-            )
+            routing.IsSelf(member) || (context.PeerClient.IsUsable(member) && HasAnsweredWithin(member.Record.Identity, within))
         );
+
+    private bool HasAnsweredWithin(NodeIdentity member, TimeSpan within) =>
+        _askedAt.TryGetValue(member, out var askedAt) && context.Time.GetElapsedTime(askedAt) < within;
 
     /// <summary>
     /// Completes when enough members have answered, or all pings have ended. So an unresponsive member delays no write for which the other
@@ -131,6 +153,7 @@ internal sealed class AnsweringMembers(NodeContext context)
             foreach (var gone in _askedAt.Keys.Where(identity => !DepartedMembers.IsPresent(identity, routing.View)))
             {
                 _askedAt.TryRemove(gone, out _);
+                _suspicions.TryRemove(gone, out _);
             }
 
             foreach (

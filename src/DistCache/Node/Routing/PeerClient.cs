@@ -239,7 +239,10 @@ internal sealed class PeerClient(
     {
         var startedAt = time.GetTimestamp();
         var reply = await PingAsync(member.Address, timeout, CancellationToken.None).ConfigureAwait(false);
-        return new ProbeResult(reply as PeerFault, timeouts.IsLate(time.GetElapsedTime(startedAt) - timeout));
+        return new ProbeResult(reply as PeerFault, timeouts.IsLate(time.GetElapsedTime(startedAt) - timeout))
+        {
+            Suspicion = (reply as Ack)?.Suspicion,
+        };
     }
 
     private bool IsOpen(NodeIdentity identity) =>
@@ -311,6 +314,9 @@ internal sealed class PeerClient(
 /// <param name="WasLate">The probe ended long after its timeout; see <see cref="Timeouts.IsLate"/>.</param>
 internal readonly record struct ProbeResult(PeerFault? Fault, bool WasLate)
 {
+    /// <inheritdoc cref="Ack.Suspicion"/>
+    public uint? Suspicion { get; init; }
+
     public bool IsAnswered => Fault is null;
 
     /// <summary>The member did not answer, for any reason.</summary>

@@ -128,7 +128,7 @@ public sealed class PauseDetectorTests : IDisposable
             view,
             new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)),
             absent,
-            new UnresponsiveOwners(absent, new(_cluster.Time), _cluster.Time),
+            new UnresponsiveOwners(absent, new(_cluster.Time), _cluster.Time, minimumMembers: 1),
             new SlotMapHistory(new(_cluster.Time)),
             new FaultyLogger()
         );

@@ -299,6 +299,12 @@ internal sealed record SkipUsesReply(bool IsAllowed) : PeerReply;
 internal sealed record Ack : PeerReply
 {
     public static readonly Ack Instance = new();
+
+    /// <summary>
+    /// In the answer to a ping: the refutation number under which the sender suspects the asking node; null if it
+    /// does not.
+    /// </summary>
+    public uint? Suspicion { get; init; }
 }
 
 internal static class PeerLimits

@@ -25,7 +25,7 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
         var commits = new CommitReceiver(context, replicaWrites);
         router.AddAwaited<ReadRequest>(ReadAsync, guards.SenderIsNotStale);
         router.Add<ReleaseGrantRequest>((_, release) => Release(release));
-        router.Add<TouchRequest>((_, touch) => data.Accesses.Handle(touch), guards.SenderIsNotStale);
+        router.Add<TouchRequest>((from, touch) => WithSuspicion(data.Accesses.Handle(touch), from), guards.SenderIsNotStale);
         router.Add<SkipUsesRequest>((_, _) => data.UseCatchUp.AllowSkipping());
         router.AddAwaited<WriteRequest>((_, write) => WriteAsync(write), guards.SenderIsNotStale);
         router.AddAwaited<ReplicateRequest>((from, copy) => ReplicateAsync(Sender(from), copy), guards.SenderIsNotStale);
@@ -79,6 +79,15 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
             _ => WithDoubt(await data.Responder.HandleAsync(read).ConfigureAwait(false), read.Key.Span),
         };
     }
+
+    private Ack WithSuspicion(Ack ack, NodeIdentity from) =>
+        context.Routing.Members.Find(from.Name) is { State: MemberState.Suspect or MemberState.Dead, Record: var record }
+        && record.Identity == from
+            ? ack with
+            {
+                Suspicion = record.Refutation,
+            }
+            : ack;
 
     private Ack Release(ReleaseGrantRequest release)
     {

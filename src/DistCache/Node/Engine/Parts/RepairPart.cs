@@ -120,7 +120,7 @@ internal sealed class RepairPart
     {
         var reply = _copies.SlotSync.ListSlots(from) with
         {
-            Unresponsive = _context.Routing.Unresponsive.Report(),
+            Unresponsive = _context.Routing.Unresponsive.Report(isForOthers: true),
             Complete = FindSafeSlots(),
         };
 

@@ -78,6 +78,10 @@ internal sealed class PresentEntry(
     /// <summary>The highest version that the next entry replaces: the held version, or that of an abandoned attempt.</summary>
     public EntryVersion HighestReplaced => _abandoned.Append(Held.Version).Max();
 
+    /// <summary>Only <c>MinimumMembers</c> protects against partitions, and only before an attempt is stored.</summary>
+    private bool AvoidsTwoLeaders =>
+        context.Replication.MinimumMembers > 1 && !HasAbandonedAttempts && !KeySpaces.Has(Key.Span, KeyTraits.LooseCopies);
+
     private bool HasPlainWrites => !KeySpaces.Has(Key.Span, KeyTraits.AtomicOnly);
 
     /// <summary>Finds the current entry; false if a member that may have a later one does not answer, or may lead the key.</summary>
@@ -88,6 +92,12 @@ internal sealed class PresentEntry(
     {
         // A collision with a replica that has taken over would leave outcomes unknown.
         if (context.PauseDetector.MayBeSuspected && !HasAbandonedAttempts && routing.SlotMap.OwnerCount > 1)
+        {
+            return false;
+        }
+
+        // A replica may have led the key, and be silent now. Once this node has learned of the suspicion, it imports its slots again.
+        if (AvoidsTwoLeaders && answering.IsSuspected(routing))
         {
             return false;
         }
@@ -305,7 +315,7 @@ internal sealed class PresentEntry(
     /// <c>MinimumMembers</c>. Its objection would come too late, because a temporary replica can spread the attempt's higher version first.
     /// </summary>
     private Member[] UnusableReplicas(RoutingSnapshot routing) =>
-        context.Replication.MinimumMembers <= 1 || HasAbandonedAttempts || KeySpaces.Has(Key.Span, KeyTraits.LooseCopies)
+        !AvoidsTwoLeaders
             ? []
             :
             [

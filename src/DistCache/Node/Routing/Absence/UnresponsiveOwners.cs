@@ -14,10 +14,14 @@ namespace DistCache.Routing;
 /// <item>The doubt ends when an owner is back in the slot map, when all owners are known to have lost their memory, or after
 /// <see cref="AbsentMembers.Limit"/>.</item>
 /// </list>
-/// A node has no doubt about a slot that it has imported completely and owned ever since.
+/// A node has no doubt about a slot that it has imported completely and owned ever since. With <c>MinimumMembers</c>, a node that
+/// returns from the smaller side of a partition does not count as an owner until it has imported its slots again.
 /// </summary>
-internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock, TimeProvider time)
+internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock, TimeProvider time, int minimumMembers)
 {
+    /// <summary>An atomic operation that has skipped this node is on at least this many other nodes.</summary>
+    private const int FewestCopies = 2;
+
     /// <summary>
     /// Enough for a rolling deployment of a few nodes at a time. The latest slot maps matter most, because their owners have imported the
     /// entries of earlier owners.
@@ -27,6 +31,7 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
     private readonly Lock _lock = new();
     private readonly List<(RoutingSnapshot Routing, long ReplacedAt)> _earlier = [];
     private readonly List<SlotWait> _waits = [];
+    private readonly PartitionReturn _return = new(minimumMembers);
 
     /// <summary>The slots that this node has imported completely and owned ever since. The set is replaced, never modified.</summary>
     private volatile SlotSet _imported = [];
@@ -39,11 +44,13 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
     public bool HasWaits => _hasWaits;
 
     /// <summary>The dead members that this node still waits for.</summary>
-    public IReadOnlyList<UnresponsiveOwner> Report()
+    /// <param name="isForOthers">Leaves out the waits whose end only this node can see.</param>
+    public IReadOnlyList<UnresponsiveOwner> Report(bool isForOthers = false)
     {
         lock (_lock)
         {
-            return [.. _waits.Where(IsAwaited).Select(wait => wait.Owner with { Milliseconds = MillisecondsLeft(wait) })];
+            var waits = _waits.Where(wait => IsAwaited(wait) && !(isForOthers && wait.IsOnlyForThisNode));
+            return [.. waits.Select(wait => wait.Owner with { Milliseconds = MillisecondsLeft(wait) })];
         }
     }
 
@@ -137,6 +144,7 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
         lock (_lock)
         {
             ForgetImportedLocked(old);
+            _return.Follow(old, next);
             var hasNewDeath = next.View.DeadServers.Any(member => old.View.Find(member.Name)?.State != MemberState.Dead);
             if (hasNewDeath || old.Epoch != next.Epoch)
             {
@@ -157,9 +165,13 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
     {
         lock (_lock)
         {
-            foreach (var owner in told.Where(owner => !IsBack(owner.Identity, routing)))
+            // The reporter has yet to learn of these returns. The slots of such an owner do not need the other absent members.
+            var back = told.Where(owner => IsBack(owner.Identity, routing)).ToList();
+            foreach (var owner in told.Except(back))
             {
-                AddLocked(owner);
+                var slots = owner.Slots.Copy();
+                back.ForEach(returned => slots.ExceptWith(returned.Slots));
+                AddLocked(owner with { Slots = slots }, gone: []);
             }
 
             EndWaitsLocked(routing);
@@ -171,7 +183,7 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
 
     private SlotSet ImportedLocked(RoutingSnapshot old, RoutingSnapshot next)
     {
-        if (old.View.Self.Record.Identity != next.View.Self.Record.Identity)
+        if (_return.MayBeBehind || old.View.Self.Record.Identity != next.View.Self.Record.Identity)
         {
             return [];
         }
@@ -221,13 +233,31 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
     private void FindLocked(RoutingSnapshot routing, MembershipView view)
     {
         var states = routing.Owners.Select(owner => StateOf(owner.Record.Identity, view)).ToArray();
+        AddWaitsLocked(routing, states, gone: []);
+        if (_return.MayBeBehind && routing.SelfIndex >= 0 && states.Count(IsGone) >= FewestCopies)
+        {
+            NodeIdentity[] gone =
+            [
+                .. routing.Owners.Where((_, index) => IsGone(states[index])).Select(static owner => owner.Record.Identity),
+            ];
+            states[routing.SelfIndex] = null;
+            AddWaitsLocked(routing, states, gone);
+        }
+    }
+
+    /// <param name="routing">A current or earlier routing.</param>
+    /// <param name="states">The current state of each of its owners.</param>
+    /// <param name="gone">See <see cref="SlotWait.Gone"/>. If there are any, only this node's own slots get a wait.</param>
+    private void AddWaitsLocked(RoutingSnapshot routing, MemberState?[] states, NodeIdentity[] gone)
+    {
         if (!states.Contains(MemberState.Dead) || states.Count(IsGone) < routing.SlotMap.OwnerCount)
         {
             return;
         }
 
         var slotsOf = new SlotSet?[states.Length];
-        foreach (var slot in SlotSet.All().Where(slot => AreAllGone(routing.SlotMap.Owners(slot), states)))
+        var candidates = gone.Length == 0 ? SlotSet.All() : routing.OwnSlots();
+        foreach (var slot in candidates.Where(slot => AreAllGone(routing.SlotMap.Owners(slot), states)))
         {
             foreach (var owner in routing.SlotMap.Owners(slot))
             {
@@ -246,24 +276,26 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
                         slots,
                         clock.Current,
                         (long)AbsentMembers.Limit.TotalMilliseconds
-                    )
+                    ),
+                    gone
                 );
             }
         }
     }
 
     /// <summary>A further report about a known absent member adds slots, but does not extend the wait.</summary>
-    private void AddLocked(UnresponsiveOwner owner)
+    private void AddLocked(UnresponsiveOwner owner, NodeIdentity[] gone)
     {
-        if (_waits.Find(wait => wait.Owner.Identity == owner.Identity) is { } known)
+        if (_waits.Find(wait => wait.Owner.Identity == owner.Identity && wait.IsOnlyForThisNode == gone.Length > 0) is { } known)
         {
+            known.Gone = [.. known.Gone.Union(gone)];
             var slots = known.Owner.Slots.Copy();
             slots.UnionWith(owner.Slots);
             known.Owner = known.Owner with { Slots = slots };
         }
         else
         {
-            _waits.Add(new SlotWait(absent.Track(owner.Identity, owner.Address), time.GetTimestamp()) { Owner = owner });
+            _waits.Add(new SlotWait(absent.Track(owner.Identity, owner.Address), time.GetTimestamp()) { Owner = owner, Gone = gone });
         }
     }
 
@@ -290,6 +322,11 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
             else if (routing.LiveMembers.Any(wait.Member.IsReplacedBy))
             {
                 absent.MarkEnded(wait.Member);
+            }
+            else if (wait.IsOnlyForThisNode && wait.Gone.Count(member => !IsBack(member, routing)) < FewestCopies)
+            {
+                // This node now imports from a member that has each write which it has missed.
+                wait.Owner = wait.Owner with { Slots = [] };
             }
         }
 
@@ -346,6 +383,11 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
         /// The absent member, with the waiting time that was left at <see cref="NotedAt"/>. Its set of slots is replaced, never modified.
         /// </summary>
         public required UnresponsiveOwner Owner { get; set; }
+
+        /// <summary>If this node waits only because it may have missed writes: the members that were gone, and may have them.</summary>
+        public required NodeIdentity[] Gone { get; set; }
+
+        public bool IsOnlyForThisNode => Gone.Length > 0;
     }
 }
 

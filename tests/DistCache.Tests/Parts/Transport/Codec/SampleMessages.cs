@@ -284,6 +284,8 @@ internal static class SampleMessages
         yield return new ReadReply(ReadOutcome.Miss, SlotRole.Primary, Table, default, default, default) { IsInDoubt = true };
         yield return new ReadReply(ReadOutcome.Hit, SlotRole.Primary, Table, Version, Remaining, default) { WithheldLength = int.MaxValue };
         yield return new ReadReply(ReadOutcome.Miss, SlotRole.Primary, Table, default, default, default) { Grant = new(Version, Ask) };
+        yield return new Ack { Suspicion = 0 };
+        yield return new Ack { Suspicion = uint.MaxValue };
         yield return new WitnessRecordsReply(IsInformed: true, Bytes("twenty bytes of data"));
         yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: true, TimeSpan.FromHours(1))
         {

@@ -1,4 +1,5 @@
 using DistCache.Protocol;
+using MessagePack;
 
 namespace DistCache.Transport;
 
@@ -12,6 +13,17 @@ internal static class GeneralFormats
             write: (ref writer, reply) => writer.Write((int)reply.Kind).Reason(reply.Reason),
             read: (ref reader) => new(Kind: reader.ReadEnum(last: FaultKind.NotListening), Reason: reader.ReadReason())
         ),
-        MessageFormat.Reply<Ack>(MessageKind.Ack, write: (ref _, _) => { }, read: (ref _) => Ack.Instance),
+        MessageFormat.Reply<Ack>(
+            MessageKind.Ack,
+            write: (ref writer, ack) =>
+            {
+                if (ack.Suspicion is { } suspicion)
+                {
+                    writer.Write(true).Write(suspicion);
+                }
+            },
+            read: (ref reader) =>
+                reader.ReadFlag() && reader.HasOptional(MessagePackType.Integer) ? new() { Suspicion = reader.ReadUInt32() } : Ack.Instance
+        ),
     ];
 }
