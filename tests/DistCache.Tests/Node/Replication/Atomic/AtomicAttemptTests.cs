@@ -40,6 +40,20 @@ internal sealed class AtomicAttemptTests
     }
 
     [Test]
+    public async Task TryRead_AfterTheReplicaHasImportedTheAttemptThatItRejected_FindsItsEntryOnATemporaryReplica()
+    {
+        using var leader = new Leader("c");
+        var ahead = leader.LeadAtReplicaAndTemporaryReplica();
+        await leader.ReadAsync(SlotRole.Primary);
+        Assert.That(await leader.StoreAsync(), Is.EqualTo(StoreOutcome.Overtaken));
+        leader.ImportAttemptAtReplica();
+
+        await leader.ReadAsync(SlotRole.Primary);
+
+        Assert.That(leader.Present.Held.Version, Is.EqualTo(ahead));
+    }
+
+    [Test]
     public async Task TryRead_InAnAttemptThatBeganDuringAnImport_AsksTheOtherMembers()
     {
         using var leader = new Leader();
@@ -63,12 +77,13 @@ internal sealed class AtomicAttemptTests
 
     private sealed class Leader : IDisposable
     {
-        private readonly InMemoryCluster _cluster = new("a", "b");
+        private readonly InMemoryCluster _cluster;
         private readonly InMemoryNode _node;
         private readonly NextEntryWriter _writer;
 
-        public Leader()
+        public Leader(params string[] furtherNodes)
         {
+            _cluster = new(["a", "b", .. furtherNodes]);
             _node = _cluster.Nodes[0];
             var (context, data) = (_node.Engine.Context, _node.Engine.Data);
             var key = InMemoryCluster.KeyLedBy(_node, _node);
@@ -87,12 +102,14 @@ internal sealed class AtomicAttemptTests
 
         public RoutingSnapshot Routing => _node.Engine.Context.Routing.Current;
 
-        public EntryVersion StoreAtReplica()
-        {
-            var version = new EntryVersion(_node.Clock.Next(), _cluster.Nodes[1].Identity.Origin);
-            _cluster.Nodes[1].Store.Apply(Present.Key.Span, new EntryInfo(version, Expiration.None, 0, EntryFlags.None), default, out _);
-            return version;
-        }
+        private InMemoryNode Replica => _cluster.OwnersOf(Present.Key.ToArray()).Single(owner => owner != _node);
+
+        public EntryVersion StoreAtReplica() => StoreAt([Replica], new(_node.Clock.Next(), Replica.Identity.Origin));
+
+        public EntryVersion LeadAtReplicaAndTemporaryReplica() =>
+            StoreAt(_cluster.Nodes.Except([_node]), new(_node.Clock.Next(), Replica.Engine.Context.Routing.Current.AtomicOrigin));
+
+        public void ImportAttemptAtReplica() => StoreAt([Replica], Present.HighestReplaced);
 
         public void LoseReplica()
         {
@@ -110,5 +127,15 @@ internal sealed class AtomicAttemptTests
         }
 
         public void Dispose() => _cluster.Dispose();
+
+        private EntryVersion StoreAt(IEnumerable<InMemoryNode> nodes, EntryVersion version)
+        {
+            foreach (var node in nodes)
+            {
+                node.Store.Apply(Present.Key.Span, new EntryInfo(version, Expiration.None, 0, EntryFlags.None), default, out _);
+            }
+
+            return version;
+        }
     }
 }
