@@ -96,6 +96,24 @@ internal sealed class AtomicTests
     }
 
     [Test]
+    public async Task Increment_ThatWasSentBeforeItsLeaderStarted_IsRefused()
+    {
+        using var cluster = new InMemoryCluster("a");
+        var caller = cluster.Nodes[0];
+        var old = new EntryVersion(caller.Clock.Next(), 5);
+        cluster.Time.Advance(TimeSpan.FromMilliseconds(100));
+        var leader = cluster.Add("b", 1);
+        cluster.Settle(caller, leader);
+        var request = new IncrementRequest(InMemoryCluster.KeyLedBy(leader, leader), 1, RemainingTime.Unlimited, 0);
+
+        var duplicate = await leader.HandleAsync(caller.Identity, request with { Id = old });
+        var retry = await leader.HandleAsync(caller.Identity, request with { Id = new(caller.Clock.Next(), 5) });
+
+        Assert.That(((AtomicReply)duplicate).Outcome, Is.EqualTo(AtomicOutcome.Refused));
+        Assert.That(((AtomicReply)retry).Number, Is.EqualTo(1));
+    }
+
+    [Test]
     public async Task Increment_WhoseConnectionBreaks_IsUnknownOnlyAfterItsDeadline()
     {
         using var cluster = new InMemoryCluster("a", "b", "c");
