@@ -1,3 +1,6 @@
+using DistCache.Membership;
+using DistCache.Protocol;
+
 namespace DistCache.Routing;
 
 /// <summary>
@@ -9,8 +12,15 @@ internal sealed class PartitionReturn(int minimumMembers)
 {
     private bool _wasOutnumbered;
 
+    /// <summary>The members when this node last had all its entries and suspected no owner.</summary>
+    private MembershipView? _beforePartition;
+
     /// <summary>This node was outnumbered and has refuted a suspicion since, so the others were running.</summary>
     public bool MayBeBehind { get; private set; }
+
+    /// <summary>Whether this process had already restarted before the partition, so that it cannot have the other side's writes.</summary>
+    public bool WasReplacedEarlier(NodeIdentity member) =>
+        _beforePartition?.Find(member.Name)?.Record.Identity.Incarnation > member.Incarnation;
 
     public void Follow(RoutingSnapshot old, RoutingSnapshot next)
     {
@@ -20,7 +30,7 @@ internal sealed class PartitionReturn(int minimumMembers)
             && old.Owners.All(static owner => owner.State == MemberState.Alive)
         )
         {
-            (_wasOutnumbered, MayBeBehind) = (false, false);
+            (_wasOutnumbered, MayBeBehind, _beforePartition) = (false, false, old.View);
         }
 
         _wasOutnumbered |= minimumMembers > 1 && next.Owners.Count(static owner => owner.State != MemberState.Dead) < minimumMembers;

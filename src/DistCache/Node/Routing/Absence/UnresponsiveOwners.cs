@@ -234,12 +234,15 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
     {
         var states = routing.Owners.Select(owner => StateOf(owner.Record.Identity, view)).ToArray();
         AddWaitsLocked(routing, states, gone: []);
-        if (_return.MayBeBehind && routing.SelfIndex >= 0 && states.Count(IsGone) >= FewestCopies)
+        if (!_return.MayBeBehind || routing.SelfIndex < 0)
         {
-            NodeIdentity[] gone =
-            [
-                .. routing.Owners.Where((_, index) => IsGone(states[index])).Select(static owner => owner.Record.Identity),
-            ];
+            return;
+        }
+
+        var owners = routing.Owners.Select(static owner => owner.Record.Identity);
+        var gone = owners.Where((owner, index) => IsGone(states[index]) && !_return.WasReplacedEarlier(owner)).ToArray();
+        if (gone.Length >= FewestCopies)
+        {
             states[routing.SelfIndex] = null;
             AddWaitsLocked(routing, states, gone);
         }
