@@ -63,6 +63,9 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     /// <summary>Says which addresses cannot reach each other, whatever their link says.</summary>
     public Func<PeerAddress, PeerAddress, bool>? Separates { get; set; }
 
+    /// <summary>An address whose requests are lost although its replies arrive, as behind an egress rule.</summary>
+    public PeerAddress? CannotDial { get; set; }
+
     /// <summary>Says which ways lose the messages that need more than one packet, as a wrong MTU does.</summary>
     public Func<PeerAddress, PeerAddress, bool>? DropsLarge { get; set; }
 
@@ -145,7 +148,7 @@ internal sealed class SimulatedNetwork(Simulation simulation)
             return;
         }
 
-        var link = Pass(call.From.Address, call.To, call.Request);
+        var link = call.From.Address == CannotDial ? null : Pass(call.From.Address, call.To, call.Request);
         if (link is null)
         {
             return;

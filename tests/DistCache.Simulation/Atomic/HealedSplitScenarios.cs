@@ -106,6 +106,47 @@ public sealed class HealedSplitScenarios(int servers, int replicas, int companio
         Assert.That(replies, Is.EquivalentTo(Enumerable.Range(count + 1, 40).Select(static number => $"{number}")));
     }
 
+    /// <summary>That server suspects all others, and can say so only in its answers.</summary>
+    [Test]
+    public void Primary_BesideAServerThatCannotDial_GoesOn([Range(1, 3)] int seed)
+    {
+        using var port = Form(seed);
+        port.Simulation.Network.CannotDial = port.Caller.Address;
+
+        List<Task<string>> calls = [];
+        while (calls.Count < 300)
+        {
+            calls.AddRange(Repeat(port, port.Leader, Increment, count: 1, 4 * Step));
+            Assert.That(calls[^1].IsCompleted, "No call waits for the periodic exchange of members.");
+        }
+
+        Assert.That(calls.Count(IsAcknowledged), Is.GreaterThan(290));
+        Assert.That(calls.Where(IsAcknowledged).Select(static call => call.Result), Is.Unique);
+    }
+
+    /// <summary>The earlier process of that server never returns, and has no update that the primary could have missed.</summary>
+    [Test]
+    public void Primary_ThatReturnsAfterAServerRestarted_GoesOnWithoutItsReplica([Range(1, 2)] int seed)
+    {
+        foreach (var halves in Enumerable.Range(10, 5))
+        {
+            using var port = Form(seed);
+            var owners = port.Cluster.OwnersOf("k", port.Leader);
+            Assert.That(port.Await(PortCluster.RunAsync(port.Leader, Increment)), Is.EqualTo("1"));
+            port.Caller.Crash();
+            port.Caller.Start();
+            port.Cluster.Settle();
+
+            Split(port, owners);
+            port.Simulation.Run(10 * halves * Step);
+            port.Simulation.Network.Heal();
+            owners[1].Crash(isMachineOff: true);
+            port.Simulation.Run(TimeSpan.FromSeconds(40));
+
+            Assert.That(port.Await(PortCluster.RunAsync(port.Leader, Increment)), Is.EqualTo("2"), $"After {halves} half seconds");
+        }
+    }
+
     /// <summary>The copy to the crashed replica fails at once, so the answers from before the split are still recent.</summary>
     [Test]
     public void Increment_ThatOnlyTheSmallerSideStores_IsNotAcknowledged()

@@ -72,8 +72,10 @@ internal sealed class AnsweringMembers(NodeContext context)
     public bool IsSuspected(RoutingSnapshot routing)
     {
         var refutation = routing.View.Self.Record.Refutation;
-        return context.Routing.Current.View.Self.Record.Refutation > refutation
-            || _suspicions.Any(suspicion => suspicion.Value >= refutation && HasAnsweredWithin(suspicion.Key, _lease));
+
+        // In this order, because a refutation precedes the answer that removes the suspicion.
+        return _suspicions.Any(suspicion => suspicion.Value >= refutation && HasAnsweredWithin(suspicion.Key, _lease))
+            || context.Routing.Current.View.Self.Record.Refutation > refutation;
     }
 
     /// <summary>Whether enough members of the slot map answer a ping now. An earlier answer may precede a partition.</summary>

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using System.Runtime.CompilerServices;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 
@@ -239,10 +240,15 @@ internal sealed class PeerClient(
     {
         var startedAt = time.GetTimestamp();
         var reply = await PingAsync(member.Address, timeout, CancellationToken.None).ConfigureAwait(false);
-        return new ProbeResult(reply as PeerFault, timeouts.IsLate(time.GetElapsedTime(startedAt) - timeout))
+        var suspicion = (reply as Ack)?.Suspicion;
+
+        // A member that cannot dial this node has no other way to get its suspicion refuted.
+        if (suspicion is not null && IsExchangeDue(member.Record.Identity))
         {
-            Suspicion = (reply as Ack)?.Suspicion,
-        };
+            exchangeMembers(member.Address, CancellationToken.None).AsTask().Forget();
+        }
+
+        return new ProbeResult(reply as PeerFault, timeouts.IsLate(time.GetElapsedTime(startedAt) - timeout)) { Suspicion = suspicion };
     }
 
     private bool IsOpen(NodeIdentity identity) =>
