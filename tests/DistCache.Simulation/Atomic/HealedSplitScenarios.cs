@@ -55,6 +55,14 @@ public sealed class HealedSplitScenarios(int servers, int replicas, int companio
         [Range(1, 2)] int seed
     ) => RunEachSplit(line, seed, isUnderWay: false, absence);
 
+    /// <summary>The replica's probe fails only after the split, while the primary waits for it to answer a read or a copy.</summary>
+    [Test]
+    public void Updates_OfThePrimaryWhileItComesUnderSuspicion_ReplaceNoOther(
+        [Values(Increment, Transaction)] string line,
+        [Values] bool isUnderWay,
+        [Values(2, 4, 8, 21)] int seed
+    ) => AssertNoneLost(Enumerable.Range(3, 5).Select(fifths => Run(line, seed, steps: 4 * fifths, isUnderWay, Absence.LinkStaysCut)));
+
     /// <summary>The split lasts 5 to 10 s, so that the primary has declared the larger side dead.</summary>
     [Test]
     [ShortRun]

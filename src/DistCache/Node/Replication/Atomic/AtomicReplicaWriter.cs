@@ -111,13 +111,16 @@ internal sealed class AtomicReplicaWriter(
     /// <summary>The other owners that have not confirmed the entry.</summary>
     public Member[] FindOwnersWithoutEntry() => Array.FindAll(Owners, MayLackEntry);
 
+    /// <summary>The owners without the entry, except those that the round ignores.</summary>
+    public IEnumerable<Member> FindOwnersThatMayObject() => FindOwnersWithoutEntry().Where(owner => !Bypassed.Contains(owner.Name));
+
     /// <summary>
     /// Sends the entry once more to the owners that have not confirmed it, even if they seem to have failed. A later plain write is no
     /// objection, because it counts as coming after the operation.
     /// </summary>
     public async ValueTask<bool> DoesAnOwnerObjectAsync()
     {
-        foreach (var owner in FindOwnersWithoutEntry().Where(owner => !Bypassed.Contains(owner.Name)))
+        foreach (var owner in FindOwnersThatMayObject())
         {
             Send(new AtomicCopy(new Copy(owner, HasHint: true)) { IsResent = true, IsLast = true });
         }

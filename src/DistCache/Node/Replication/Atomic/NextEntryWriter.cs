@@ -211,6 +211,7 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
 
         if (
             await MayBeSplitOffAsync(copies, routing).ConfigureAwait(false)
+            || MayReplicaHaveLed(copies, routing)
             || (
                 routing.SlotMap.OwnerCount - copies.FindOwnersWithoutEntry().Length < needed()
                 && IsOverruled(copies.Entry.Version, context.Store.VersionOf(copies.Entry.Key.Span), routing)
@@ -239,6 +240,10 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
 
         bool MayMissOwner() => !copies.FindOwnersWithoutEntry().All(replicaWrites.Answering.HasFailedAlone);
     }
+
+    /// <summary>A replica takes over when it suspects this node. If it lacks the attempt, it may have computed a rival entry.</summary>
+    private bool MayReplicaHaveLed(AtomicReplicaWriter copies, RoutingSnapshot routing) =>
+        copies.FindOwnersThatMayObject().Any() && replicaWrites.Answering.IsSuspected(routing);
 
     /// <summary>Whether this node's entry is now another leader's, and not known to be computed from this node's attempt.</summary>
     private bool IsOverruled(EntryVersion attempt, EntryVersion local, RoutingSnapshot routing) =>

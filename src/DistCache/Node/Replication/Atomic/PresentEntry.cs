@@ -105,7 +105,9 @@ internal sealed class PresentEntry(
         if (UnusableReplicas(routing) is [_, ..] unusable)
         {
             await AskAsync(routing, unusable).ConfigureAwait(false);
-            if (_isContested)
+
+            // A silent replica may have taken over during this wait.
+            if (_isContested || (AvoidsTwoLeaders && answering.IsSuspected(routing)))
             {
                 return false;
             }
