@@ -14,11 +14,16 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
     private const int Fenced = 695;
 
     private readonly HashSet<SimulatedNode> _withoutSource = [];
+    private readonly Dictionary<SimulatedNode, PeerAddress[]> _staleAnswers = [];
 
     private IList<PeerAddress> Listed => Cluster.Members.Seeds;
 
     [SetUp]
-    public void RepairSource() => _withoutSource.Clear();
+    public void RepairSource()
+    {
+        _withoutSource.Clear();
+        _staleAnswers.Clear();
+    }
 
     [Test]
     public void Source_FailsWhileAllServersAnswer_StopsNothing()
@@ -105,7 +110,7 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
     {
         CreateListed(servers: 3, listed: 3);
         List<PeerAddress> late = [.. Listed];
-        Cluster.Members.SourceOf = node => new Registry(node == Nodes[2] ? late : Listed, () => _withoutSource.Contains(node));
+        Cluster.Members.SourceOf = node => new Registry(() => node == Nodes[2] ? late : Listed, () => _withoutSource.Contains(node));
         Cluster.Form();
         RunJobOn(Nodes[0]);
         Cluster.Members.Isolate(Nodes[2]);
@@ -247,7 +252,7 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
     {
         CreateListed(servers: 3, listed: 3);
         var fixedSeeds = new StaticSeedSource(Listed.Select(static address => (PeerAddressRange)address));
-        Cluster.Members.SourceOf = _ => new CombinedSeedSource([fixedSeeds, new Registry([], static () => true)]);
+        Cluster.Members.SourceOf = _ => new CombinedSeedSource([fixedSeeds, new Registry(() => [], static () => true)]);
 
         Start(Nodes);
 
@@ -261,7 +266,7 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
     {
         CreateListed(servers: 3, listed: 3);
         Cluster.Members.SourceOf = _ => new CombinedSeedSource([
-            .. Listed.Select(static address => new Registry([address], static () => false)),
+            .. Listed.Select(static address => new Registry(() => [address], static () => false)),
         ]);
         Cluster.Members.Isolate(Nodes[2]);
 
@@ -323,6 +328,50 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
 
         ExpectHolder(within: Second, Nodes);
         Assert.That(Simulation.RunningNodes.Select(TryLock), Is.All.True);
+    }
+
+    [Test]
+    public void Replacements_ThatAreLostBeforeTheirSourceListsThem_NeedNoOperator([Values(8, 20)] int seconds)
+    {
+        var (replacements, fenced) = ReplaceVotersBesideFencedServer();
+        Simulation.Run(seconds * Second);
+        Assert.That(StatusOf(fenced).Voters, Has.Length.EqualTo(2), Simulation.Describe);
+
+        Array.ForEach(replacements, static node => node.Crash(isMachineOff: true));
+        Listed.Clear();
+        Listed.Add(fenced.Address);
+
+        ExpectHolder(within: 180 * Second, fenced);
+    }
+
+    [Test]
+    public void Replacements_WhoseSourceCatchesUpBesideADeadListedServer_KeepTheirLocks()
+    {
+        var (replacements, _) = ReplaceVotersBesideFencedServer();
+        Simulation.Run(30 * Second);
+
+        _staleAnswers.Clear();
+        ExpectHolder(within: 15 * Second, Nodes);
+        var terms = Job.Terms.Count;
+        Simulation.Run(150 * Second);
+
+        Assert.That(Job.Terms, Has.Count.EqualTo(terms), Simulation.Describe);
+        Assert.That(replacements.Where(WasFenced), Is.Empty);
+    }
+
+    [Test]
+    public void Servers_ThatTheSourceNeverListed_KeepTheirLocksOnceOneRestartsBesideTheFencedOther([Values] bool isMachineOff)
+    {
+        FormListed(servers: 3, listed: 1);
+        Job.On(Nodes);
+        Nodes[0].Crash(isMachineOff);
+        Simulation.RunUntil(() => WasFenced(Nodes[1]) && WasFenced(Nodes[2]), 60 * Second, "both are fenced");
+
+        Nodes[1].Crash();
+        Start(Nodes[1]);
+        Simulation.Run(200 * Second);
+
+        Assert.That(Nodes[1..].Select(TryLock), Is.All.True);
     }
 
     [Test]
@@ -409,7 +458,10 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
     private void CreateListed(int servers, int listed)
     {
         Create(servers);
-        Cluster.Members.SourceOf = node => new Registry(Listed, () => _withoutSource.Contains(node));
+        Cluster.Members.SourceOf = node => new Registry(
+            () => _staleAnswers.GetValueOrDefault(node) ?? Listed,
+            () => _withoutSource.Contains(node)
+        );
         Listed.Clear();
         Array.ForEach(Nodes[..listed], node => Listed.Add(node.Address));
     }
@@ -421,17 +473,43 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
         Simulation.Run(31 * Second);
     }
 
+    /// <summary>
+    /// Starts two servers whose answers list only a dead server, just after the last voter has been fenced. They have the first names, so
+    /// that they bootstrap.
+    /// </summary>
+    private (SimulatedNode[] Replacements, SimulatedNode Fenced) ReplaceVotersBesideFencedServer()
+    {
+        CreateListed(servers: 5, listed: 5);
+        var (replacements, dead, fenced) = (Nodes[..2], Nodes[2..4], Nodes[4]);
+        Drop(replacements);
+        Start(Nodes[2..]);
+        Simulation.Run(31 * Second);
+        ExpectVoters(Nodes[2..]);
+
+        Array.ForEach(dead, static node => node.Crash(isMachineOff: true));
+        Drop(dead[1], fenced);
+        Simulation.RunUntil(() => WasFenced(fenced), 40 * Second, "the last voter is fenced");
+        foreach (var node in replacements)
+        {
+            _staleAnswers[node] = [dead[0].Address];
+            Listed.Add(node.Address);
+        }
+
+        Start(replacements);
+        return (replacements, fenced);
+    }
+
     private void Drop(params SimulatedNode[] nodes) => Array.ForEach(nodes, node => Listed.Remove(node.Address));
 
     private bool WasFenced(SimulatedNode node) => Simulation.Trace.Events.ContainsKey((node.Name, Fenced));
 
-    private sealed class Registry(IList<PeerAddress> listed, Func<bool> fails) : ISeedSource
+    private sealed class Registry(Func<IList<PeerAddress>> listed, Func<bool> fails) : ISeedSource
     {
         public string Name => "the registry";
 
         public ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken)
         {
-            PeerAddressRange[] ranges = [.. listed.Select(static address => (PeerAddressRange)address)];
+            PeerAddressRange[] ranges = [.. listed().Select(static address => (PeerAddressRange)address)];
             return new(fails() ? new SeedList([], IsComplete: false) : new SeedList(ranges, IsComplete: true) { Listed = ranges });
         }
     }

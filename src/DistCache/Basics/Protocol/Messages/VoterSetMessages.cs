@@ -131,6 +131,9 @@ internal sealed record VoterState(Voter Self) : PeerReply
     /// <summary>While the server sees no majority: the addresses of the members that have just left gracefully.</summary>
     public IReadOnlyList<PeerAddress> JustLeft { get; init; } = [];
 
+    /// <summary>The server is fenced, and service discovery has listed it before. Release 0.7 and earlier do not send this.</summary>
+    public bool WasDelisted { get; init; }
+
     public bool IsSealed => Promised != default;
 
     /// <summary>The voters of the voter set and of the proposal.</summary>

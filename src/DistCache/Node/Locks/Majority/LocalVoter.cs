@@ -388,6 +388,7 @@ internal sealed class LocalVoter
         {
             Self = WithId(_state.Self.Id, _state.Self.Fences),
             IsLeaving = _state.IsLeaving || (Votes && IsUnvouchedLocked()),
+            WasDelisted = _state.IsFenced && _gone.Listing.SelfListedAt is not null,
             HoldOffMilliseconds = HoldOffLocked(),
             Records = withRecords ? _records.Export() : default,
         };

@@ -277,6 +277,7 @@ internal static class SampleMessages
             IsFenced = true,
             QuietMilliseconds = 7,
             JustLeft = [Address],
+            WasDelisted = true,
         };
         yield return new WitnessReply(IsAccepted: true, IsInformed: false);
         yield return new WitnessReply(IsAccepted: true, IsInformed: true) { KnowsClientHolders = true };

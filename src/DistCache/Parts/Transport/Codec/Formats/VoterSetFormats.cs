@@ -66,7 +66,7 @@ internal static class VoterSetFormats
                     .Value(state.Records);
                 if (state.IsFenced || state.QuietMilliseconds > 0 || state.JustLeft.Count > 0)
                 {
-                    writer.Write(state.IsFenced).Write(state.QuietMilliseconds).WriteAddresses(state.JustLeft);
+                    writer.Write(state.IsFenced).Write(state.QuietMilliseconds).WriteAddresses(state.JustLeft).Write(state.WasDelisted);
                 }
             },
             read: (ref reader) =>
@@ -83,6 +83,7 @@ internal static class VoterSetFormats
                     IsFenced = reader.ReadFlag(),
                     QuietMilliseconds = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
                     JustLeft = reader.ReadOptionalAddresses(),
+                    WasDelisted = reader.ReadFlag(),
                 }
         ),
         MessageFormat.Request<ProposeRequest>(
