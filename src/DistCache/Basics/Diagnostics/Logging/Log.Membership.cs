@@ -122,6 +122,7 @@ internal static partial class Log
     [LoggerMessage(218, LogLevel.Information, "This node can reach member {Member} again.")]
     public static partial void LinkRestored(ILogger logger, NodeName member);
 
+    /// <summary>Small messages reach a seed, but large messages do not. Correct the MTU of the node's network.</summary>
     [LoggerMessage(219, LogLevel.Warning, "This node {Consequence}: {Problem}")]
     public static partial void NewcomerCarriesNoData(ILogger logger, string consequence, string problem);
 }
