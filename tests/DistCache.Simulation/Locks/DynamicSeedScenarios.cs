@@ -345,6 +345,27 @@ internal sealed class DynamicSeedScenarios : MajorityScenario
     }
 
     [Test]
+    public void RestartedVoters_ThatAreLostWhileTheirAnswersAreStale_NeedNoOperator()
+    {
+        FormListed(servers: 3);
+        Job.On(Nodes);
+        var (restarted, survivor, deleted) = (Nodes[..2], Nodes[2], Cluster.AddServer());
+        Array.ForEach(restarted, node => _staleAnswers[node] = [survivor.Address, deleted.Address]);
+        deleted.Start();
+        deleted.Crash(isMachineOff: true);
+        Drop(deleted);
+        Array.ForEach(restarted, static node => node.Crash());
+        Start(restarted);
+        Simulation.Run(15 * Second);
+        ExpectVoters(Nodes[..3]);
+
+        Array.ForEach(restarted, static node => node.Crash(isMachineOff: true));
+        Drop(restarted);
+
+        ExpectHolder(within: 180 * Second, survivor);
+    }
+
+    [Test]
     public void Replacements_WhoseSourceCatchesUpBesideADeadListedServer_KeepTheirLocks()
     {
         var (replacements, _) = ReplaceVotersBesideFencedServer();

@@ -79,11 +79,11 @@ internal sealed class BootstrapRules(NodeContext context, LocalVoter localVoter,
         localVoter.State.Self.Fences && (!_gone.IsSourceTrusted || (MayBePartial(survey) && survey.FindUnaccounted(FindRivals()).Any()));
 
     /// <summary>
-    /// Whether service discovery may never list some servers. If it has delisted a fenced server, it follows the instances, and an omission
-    /// counts only after the maximum lag. Otherwise a stale answer would create voters that service discovery cannot declare gone.
+    /// Whether service discovery may never list some servers. If the previous voters relied on it, an omission counts only after the
+    /// maximum lag. Otherwise a stale answer would create voters that service discovery cannot declare gone.
     /// </summary>
     private bool MayBePartial(Survey survey) =>
-        survey.States.Any(static state => state.WasDelisted) ? _gone.Listing.OverlooksServer : !_gone.Listing.ListsAllServers;
+        survey.States.Any(static state => state.ReliedOnDiscovery) ? _gone.Listing.OverlooksServer : !_gone.Listing.ListsAllServers;
 
     private string? FindLackOfServers(Survey survey)
     {

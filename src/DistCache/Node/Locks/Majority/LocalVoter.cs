@@ -388,7 +388,7 @@ internal sealed class LocalVoter
         {
             Self = WithId(_state.Self.Id, _state.Self.Fences),
             IsLeaving = _state.IsLeaving || (Votes && IsUnvouchedLocked()),
-            WasDelisted = _state.IsFenced && _gone.Listing.SelfListedAt is not null,
+            ReliedOnDiscovery = _isBoundByPromise && _state.VoterSet is null && _gone.Listing.SelfListedAt is not null,
             HoldOffMilliseconds = HoldOffLocked(),
             Records = withRecords ? _records.Export() : default,
         };

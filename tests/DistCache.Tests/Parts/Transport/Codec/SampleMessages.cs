@@ -277,8 +277,8 @@ internal static class SampleMessages
             IsFenced = true,
             QuietMilliseconds = 7,
             JustLeft = [Address],
-            WasDelisted = true,
         };
+        yield return new VoterState(VoterSet.Voters[0]) { ReliedOnDiscovery = true };
         yield return new WitnessReply(IsAccepted: true, IsInformed: false);
         yield return new WitnessReply(IsAccepted: true, IsInformed: true) { KnowsClientHolders = true };
         yield return new WitnessRecordsReply(IsInformed: true, Bytes("twenty bytes of data")) { KnowsClientHolders = true };

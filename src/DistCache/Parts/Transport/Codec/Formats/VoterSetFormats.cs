@@ -64,9 +64,13 @@ internal static class VoterSetFormats
                     .Write(state.IsLeaving)
                     .Write(state.HoldOffMilliseconds)
                     .Value(state.Records);
-                if (state.IsFenced || state.QuietMilliseconds > 0 || state.JustLeft.Count > 0)
+                if (state.IsFenced || state.QuietMilliseconds > 0 || state.JustLeft.Count > 0 || state.ReliedOnDiscovery)
                 {
-                    writer.Write(state.IsFenced).Write(state.QuietMilliseconds).WriteAddresses(state.JustLeft).Write(state.WasDelisted);
+                    writer
+                        .Write(state.IsFenced)
+                        .Write(state.QuietMilliseconds)
+                        .WriteAddresses(state.JustLeft)
+                        .Write(state.ReliedOnDiscovery);
                 }
             },
             read: (ref reader) =>
@@ -83,7 +87,7 @@ internal static class VoterSetFormats
                     IsFenced = reader.ReadFlag(),
                     QuietMilliseconds = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt32() : 0,
                     JustLeft = reader.ReadOptionalAddresses(),
-                    WasDelisted = reader.ReadFlag(),
+                    ReliedOnDiscovery = reader.ReadFlag(),
                 }
         ),
         MessageFormat.Request<ProposeRequest>(
