@@ -25,7 +25,7 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
         var commits = new CommitReceiver(context, replicaWrites);
         router.AddAwaited<ReadRequest>(ReadAsync, guards.SenderIsNotStale);
         router.Add<ReleaseGrantRequest>((_, release) => Release(release));
-        router.Add<TouchRequest>((from, touch) => WithSuspicion(data.Accesses.Handle(touch), from), guards.SenderIsNotStale);
+        router.Add<TouchRequest>((from, touch) => WithSuspicion(data.Accesses.Handle(touch), Sender(from)), guards.SenderIsNotStale);
         router.Add<SkipUsesRequest>((_, _) => data.UseCatchUp.AllowSkipping());
         router.AddAwaited<WriteRequest>((_, write) => WriteAsync(write), guards.SenderIsNotStale);
         router.AddAwaited<ReplicateRequest>((from, copy) => ReplicateAsync(Sender(from), copy), guards.SenderIsNotStale);

@@ -11,12 +11,17 @@ namespace DistCache.Routing;
 internal sealed class PartitionReturn(int minimumMembers)
 {
     private bool _wasOutnumbered;
+    private bool _hasRefuted;
+    private bool _hasOtherReturned;
 
     /// <summary>The members when this node last had all its entries and suspected no owner.</summary>
     private MembershipView? _beforePartition;
 
-    /// <summary>This node was outnumbered and has refuted a suspicion since, so the others were running.</summary>
-    public bool MayBeBehind { get; private set; }
+    /// <summary>
+    /// This node was outnumbered. Since then it has refuted a suspicion, and a server that it had missed has proved to be running. The
+    /// refutation alone is no evidence of another side, because the replacement of a crashed server may have suspected this node.
+    /// </summary>
+    public bool MayBeBehind => _hasRefuted && _hasOtherReturned;
 
     /// <summary>Whether this process had already restarted before the partition, so that it cannot have the other side's writes.</summary>
     public bool WasReplacedEarlier(NodeIdentity member) =>
@@ -30,10 +35,16 @@ internal sealed class PartitionReturn(int minimumMembers)
             && old.Owners.All(static owner => owner.State == MemberState.Alive)
         )
         {
-            (_wasOutnumbered, MayBeBehind, _beforePartition) = (false, false, old.View);
+            (_wasOutnumbered, _hasRefuted, _hasOtherReturned, _beforePartition) = (false, false, false, old.View);
         }
 
         _wasOutnumbered |= minimumMembers > 1 && next.Owners.Count(static owner => owner.State != MemberState.Dead) < minimumMembers;
-        MayBeBehind |= _wasOutnumbered && next.View.Self.Record.Refutation > old.View.Self.Record.Refutation;
+        _hasRefuted |= _wasOutnumbered && next.View.Self.Record.Refutation > old.View.Self.Record.Refutation;
+        _hasOtherReturned |= _wasOutnumbered && next.OtherServers.Any(server => HasReturned(server, old.View));
     }
+
+    private static bool HasReturned(Member server, MembershipView before) =>
+        server.State == MemberState.Alive
+        && before.Find(server.Name) is { State: MemberState.Suspect or MemberState.Dead } missed
+        && missed.Record.Identity == server.Record.Identity;
 }

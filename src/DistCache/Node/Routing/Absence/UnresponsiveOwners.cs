@@ -144,9 +144,10 @@ internal sealed class UnresponsiveOwners(AbsentMembers absent, HybridClock clock
         lock (_lock)
         {
             ForgetImportedLocked(old);
+            var wasBehind = _return.MayBeBehind;
             _return.Follow(old, next);
             var hasNewDeath = next.View.DeadServers.Any(member => old.View.Find(member.Name)?.State != MemberState.Dead);
-            if (hasNewDeath || old.Epoch != next.Epoch)
+            if (hasNewDeath || old.Epoch != next.Epoch || (_return.MayBeBehind && !wasBehind))
             {
                 _imported = ImportedLocked(old, next);
                 RememberLocked(old, next);

@@ -1,0 +1,105 @@
+using System.Globalization;
+using DistCache.Simulation.Commits;
+using DistCache.Simulation.Replication;
+
+namespace DistCache.Simulation.Atomic;
+
+/// <summary>The rules for a suspected primary apply after any restart, and only if another side may have written.</summary>
+[Category("Slow")]
+public sealed class SuspicionLimitScenarios
+{
+    private const string Increment = "INCR {k}a";
+
+    private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>The primary's connections keep the identity that it had before it raised its incarnation.</summary>
+    [Test]
+    public void Updates_OfAPrimaryThatRestartedWithItsClockBehind_ReplaceNoOther([Values] bool isBehind, [Values(3, 5)] int servers)
+    {
+        List<string> losses = [];
+        foreach (var (seed, steps) in Enumerable.Range(1, 3).SelectMany(_ => Enumerable.Range(6, 5), (seed, fifths) => (seed, 4 * fifths)))
+        {
+            using var port = Form(servers, seed);
+            port.Leader.Crash();
+            port.Leader.ClockError = isBehind ? -port.Simulation.Elapsed - TimeSpan.FromSeconds(2) : TimeSpan.Zero;
+            port.Leader.Start();
+            port.Cluster.Settle();
+            port.Simulation.Run(TimeSpan.FromSeconds(10));
+            port.Leader.ClockError = TimeSpan.Zero;
+            port.Simulation.Run(TimeSpan.FromSeconds(10));
+            port.Cluster.Settle();
+            losses.AddRange(SplitAndHealWithoutReplica(port, steps).Select(loss => $"seed {seed}: {loss}"));
+        }
+
+        Assert.That(losses, Is.Empty, $"{losses.Count} of 15");
+    }
+
+    /// <summary>No partition happens, and no update can be acknowledged without the survivor.</summary>
+    [Test]
+    public void Survivor_OfTwoCrashesThatIsSuspectedOnce_GoesOn(
+        [Values(0, 1.5)] double pauseSeconds,
+        [Values(3, 4)] int servers,
+        [Range(3, 5)] int replacedAfterSeconds
+    )
+    {
+        using var port = Form(servers, seed: 1);
+        var cluster = port.Cluster;
+        var owners = cluster.OwnersOf("k", port.Leader);
+        Assert.That(port.Await(PortCluster.RunAsync(port.Leader, Increment)), Is.EqualTo("1"));
+        owners[1].Crash(isMachineOff: true);
+        port.Caller.Crash(isMachineOff: true);
+        cluster.Members.Seeds.Add(port.Leader.Address);
+        port.Simulation.Run(TimeSpan.FromSeconds(replacedAfterSeconds));
+        cluster.AddServer().Start();
+        cluster.AddServer().Start();
+        port.Simulation.Run(TimeSpan.FromSeconds(1));
+        if (pauseSeconds > 0)
+        {
+            port.Leader.Pause();
+            port.Simulation.Run(TimeSpan.FromSeconds(pauseSeconds));
+            port.Leader.Resume();
+        }
+
+        var startedAt = port.Simulation.Elapsed;
+        List<string> replies = [];
+        while (replies is not [.., "2"] && replies.Count < 100)
+        {
+            port.Simulation.Run(TimeSpan.FromSeconds(5));
+            replies.Add(port.Await(PortCluster.RunAsync(port.Leader, Increment)));
+        }
+
+        Assert.That(port.Simulation.Elapsed - startedAt, Is.LessThan(TimeSpan.FromSeconds(40)), replies[0]);
+    }
+
+    private static PortCluster Form(int servers, int seed) =>
+        new(new(servers, seed, options: new() { MinimumMembers = (servers / 2) + 1 }));
+
+    private static List<Task<string>> Repeat(PortCluster port, SimulatedNode node, int count, TimeSpan pause)
+    {
+        List<Task<string>> calls = [];
+        while (calls.Count < count)
+        {
+            calls.Add(PortCluster.RunAsync(node, Increment));
+            port.Simulation.Run(pause);
+        }
+
+        return calls;
+    }
+
+    private static string[] SplitAndHealWithoutReplica(PortCluster port, int steps)
+    {
+        var owners = port.Cluster.OwnersOf("k", port.Leader);
+        List<Task<string>> calls = [PortCluster.RunAsync(owners[0], Increment)];
+        Assert.That(port.Await(calls[0]), Is.EqualTo("1"));
+        port.Cluster.Members.Cut([owners[0]], port.Cluster.Members.Others(owners[0]));
+        calls.AddRange(Repeat(port, owners[1], steps, Step));
+        port.Simulation.Network.Heal();
+        owners[1].Crash(isMachineOff: true);
+        calls.AddRange(Repeat(port, owners[0], count: 5, 10 * Step));
+        port.Simulation.Run(TimeSpan.FromSeconds(6));
+        port.Cluster.Settle();
+        var acknowledged = calls.Count(static call => call.IsCompleted && long.TryParse(call.Result, out _));
+        var count = int.Parse(port.Ask("INCRBY {k}a 0"), CultureInfo.InvariantCulture);
+        return count < acknowledged ? [$"{steps} steps, {acknowledged} acknowledged, count {count}"] : [];
+    }
+}
