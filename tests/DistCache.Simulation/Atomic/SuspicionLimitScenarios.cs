@@ -1,6 +1,5 @@
 using System.Globalization;
 using DistCache.Simulation.Commits;
-using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Atomic;
 
