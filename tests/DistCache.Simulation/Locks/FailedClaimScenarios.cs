@@ -97,6 +97,29 @@ internal sealed class FailedClaimScenarios : MajorityScenario
         Assert.That(!wasHeldElsewhere || first is { IsCompletedSuccessfully: true, Result: not null }, Simulation.Describe);
     }
 
+    /// <summary>The first caller gets its entry late, so it restarts the lease before it asks for its confirmation.</summary>
+    [Test]
+    public void Entry_OfACallerThatWaitsForTheSameSlowLeader_IsAHolderOnlyIfItsCallSucceeds(
+        [Values(1.1, 2, 3, 4.5)] double replySeconds,
+        [Values] bool isRestartLost
+    )
+    {
+        Form(servers: 2, clients: 2);
+        Assert.That(Nodes.Select(TryLock), Is.All.True);
+        var slow = new Link(replySeconds * Second, replySeconds * Second);
+        Simulation.Network.Sent = (_, message) => Simulation.Network.Default = Open(message) is AtomicReply ? slow : Link.Good;
+        Simulation.Network.Loses = message =>
+            isRestartLost && Open(message) is CompareAndSetRequest { Remove: false, Condition: AtomicCondition.Version };
+
+        var first = Call(Nodes[2]);
+        Simulation.Run(Second / 10);
+        var second = Call(Nodes[3]);
+        Simulation.RunUntil(() => first.IsCompleted && second.IsCompleted, 60 * Second, "both calls end");
+
+        Assert.That(first is { IsCompletedSuccessfully: true, Result: not null }, Is.EqualTo(!isRestartLost), Simulation.Describe);
+        Assert.That(second is { IsCompletedSuccessfully: true, Result: null }, Is.EqualTo(!isRestartLost), Simulation.Describe);
+    }
+
     /// <summary>The lease says how long a lock outlives its holder. A caller that was never confirmed is no holder.</summary>
     [Test]
     public void Entry_WithALongLease_OutlivesOnlyAConfirmedCallerForLong([Values] bool isConfirmed, [Values(0, 15)] int seconds)

@@ -225,7 +225,7 @@ internal sealed class LockCalls(
     private async Task<CacheLock?> MakeSureOfHolderAsync(LockCall call, CancellationToken cancellationToken)
     {
         var startedAt = _time.GetTimestamp();
-        var (doubtedSince, retries) = (startedAt, 0);
+        var (doubtedSince, retries, lateReplies) = (startedAt, 0, 0);
         while (true)
         {
             var result = await _time.Rejoin(locks.Quorum.ProbeAsync(call.Key).WaitAsync(cancellationToken)).ConfigureAwait(false);
@@ -241,6 +241,11 @@ internal sealed class LockCalls(
                 return result == Confirmation.Held ? null : throw FailureOf(result);
             }
 
+            if (lateReplies > MaximumLateGrants)
+            {
+                throw FailureOfSlowOwner();
+            }
+
             if (!locks.Quorum.NeedsMajority || (retries > 0 && _time.GetElapsedTime(doubtedSince) > MaximumDoubt))
             {
                 await ThrowIfReleaseMayWaitAsync(call.Key, cancellationToken).ConfigureAwait(false);
@@ -253,9 +258,17 @@ internal sealed class LockCalls(
             }
 
             await _time.DelayAsync(DoubtDelays.DelayAfter(retries++, context.Random), cancellationToken).ConfigureAwait(false);
+            var askedAt = _time.GetTimestamp();
             if (await AskOnceAsync(call, cancellationToken).ConfigureAwait(false) is { } held)
             {
                 return held;
+            }
+
+            if (_time.GetElapsedTime(askedAt) > context.Replication.Timeouts.Operation)
+            {
+                // The other caller waits for the same leader while it restarts its lease, and may still fail.
+                doubtedSince = _time.GetTimestamp();
+                lateReplies++;
             }
         }
     }
@@ -273,14 +286,12 @@ internal sealed class LockCalls(
         var replies = await _time.Rejoin(pings.WaitAsync(cancellationToken)).ConfigureAwait(false);
         if (wasReleasePending || Array.Exists(replies, static reply => reply is PeerFault))
         {
-            throw new DistCacheUnavailableException(
-                "Whether the lock is held is unknown: a node that stores it did not answer in time. Try again."
-            )
-            {
-                IsTimeOut = true,
-            };
+            throw FailureOfSlowOwner();
         }
     }
+
+    private static DistCacheUnavailableException FailureOfSlowOwner() =>
+        new("Whether the lock is held is unknown: a node that stores it did not answer in time. Try again.") { IsTimeOut = true };
 
     /// <summary>A node that is cut off, has crashed or has stopped cannot remove the entry of its failed call.</summary>
     private async Task ThrowIfCallerIsUnresponsiveAsync(byte[] key, CancellationToken cancellationToken)
