@@ -67,12 +67,8 @@ internal sealed class LockCalls(
 )
 {
     /// <summary>How often a call asks for a lease that a slow server keeps granting late.</summary>
-    private const int MaximumLateGrants = 3;
+    public const int MaximumLateGrants = 3;
 
-    /// <summary>Longer than a failing confirmation takes, and than the longest pause between the attempts of a release.</summary>
-    private static readonly TimeSpan MaximumDoubt = TimeSpan.FromSeconds(1.5);
-
-    private static readonly BackOff DoubtDelays = new(TimeSpan.FromMilliseconds(5), TimeSpan.FromMilliseconds(200));
     private static readonly TimeSpan StartRetry = TimeSpan.FromMilliseconds(100);
 
     private readonly TimeProvider _time = context.Time;
@@ -101,7 +97,7 @@ internal sealed class LockCalls(
                 .ConfigureAwait(false);
             if (held is null && call.IsRenewing && locks.Quorum.IsNeeded)
             {
-                held = await MakeSureOfHolderAsync(call, cancellationToken).ConfigureAwait(false);
+                held = await new HolderCheck(context, locks, this, read).RunAsync(call, cancellationToken).ConfigureAwait(false);
             }
 
             if (
@@ -174,6 +170,25 @@ internal sealed class LockCalls(
         return IsAnswer(reply);
     }
 
+    /// <summary>Asks the leader once, without a place in the queue. Returns null if the lock has an entry.</summary>
+    public async ValueTask<CacheLock?> AskOnceAsync(LockCall call, CancellationToken cancellationToken)
+    {
+        var attempt = BeginAttempt(call, waiter: null, cancellationToken);
+        var hasWaited = !attempt.Reply.IsCompleted;
+        try
+        {
+            return ResultOf(call, attempt, await attempt.Reply.ConfigureAwait(false));
+        }
+        finally
+        {
+            // Leave the thread that leads the key, which the caller's code might block.
+            if (hasWaited)
+            {
+                await _time.Yield();
+            }
+        }
+    }
+
     /// <summary>A lock was released or lost.</summary>
     public void CountEnd() => countLocks(-1);
 
@@ -216,110 +231,6 @@ internal sealed class LockCalls(
     }
 
     /// <summary>
-    /// A lock's entry does not prove that somebody holds the lock. It may belong to a caller that is only asking for its confirmation, or
-    /// to a failed call whose release is still on its way. So if no holder has announced itself to the voters, this call tries again for
-    /// a moment. An entry that outlasts that while its owners and its caller's node answer is a lock with a fixed lease, or a lock of
-    /// release 0.4, which announces nothing.
-    /// </summary>
-    /// <returns>The lock if it has become free; null if somebody holds it.</returns>
-    private async Task<CacheLock?> MakeSureOfHolderAsync(LockCall call, CancellationToken cancellationToken)
-    {
-        var startedAt = _time.GetTimestamp();
-        var (doubtedSince, retries, lateReplies) = (startedAt, 0, 0);
-        while (true)
-        {
-            var result = await _time.Rejoin(locks.Quorum.ProbeAsync(call.Key).WaitAsync(cancellationToken)).ConfigureAwait(false);
-            if (locks.Quorum.AreVotersSlow(result, startedAt))
-            {
-                // The other caller waits for the same voters, so its entry proves nothing yet.
-                (doubtedSince, retries) = (_time.GetTimestamp(), 0);
-                continue;
-            }
-
-            if (result != Confirmation.Confirmed)
-            {
-                return result == Confirmation.Held ? null : throw FailureOf(result);
-            }
-
-            if (lateReplies > MaximumLateGrants)
-            {
-                throw FailureOfSlowOwner();
-            }
-
-            if (!locks.Quorum.NeedsMajority || (retries > 0 && _time.GetElapsedTime(doubtedSince) > MaximumDoubt))
-            {
-                await ThrowIfReleaseMayWaitAsync(call.Key, cancellationToken).ConfigureAwait(false);
-                if (locks.Quorum.NeedsMajority)
-                {
-                    await ThrowIfCallerIsUnresponsiveAsync(call.Key, cancellationToken).ConfigureAwait(false);
-                }
-
-                return null;
-            }
-
-            await _time.DelayAsync(DoubtDelays.DelayAfter(retries++, context.Random), cancellationToken).ConfigureAwait(false);
-            var askedAt = _time.GetTimestamp();
-            if (await AskOnceAsync(call, cancellationToken).ConfigureAwait(false) is { } held)
-            {
-                return held;
-            }
-
-            if (_time.GetElapsedTime(askedAt) > context.Replication.Timeouts.Operation)
-            {
-                // The other caller waits for the same leader while it restarts its lease, and may still fail.
-                doubtedSince = _time.GetTimestamp();
-                lateReplies++;
-            }
-        }
-    }
-
-    /// <summary>The release of a failed call waits for as long as an owner of the lock's entry is unresponsive.</summary>
-    private async Task ThrowIfReleaseMayWaitAsync(byte[] key, CancellationToken cancellationToken)
-    {
-        var (routing, wasReleasePending) = (context.Routing.Current, locks.Coordinator.IsReleasePending(key));
-        var owners = routing.SlotMap.Owners(Slot.Of(key)).ToArray().Select(index => routing[index]);
-        var pings = Task.WhenAll(
-            from owner in owners
-            where !routing.IsSelf(owner) && owner.IsLive
-            select context.PeerClient.PingAsync(owner, routing, context.Replication.Timeouts.VoterReply).AsTask()
-        );
-        var replies = await _time.Rejoin(pings.WaitAsync(cancellationToken)).ConfigureAwait(false);
-        if (wasReleasePending || Array.Exists(replies, static reply => reply is PeerFault))
-        {
-            throw FailureOfSlowOwner();
-        }
-    }
-
-    private static DistCacheUnavailableException FailureOfSlowOwner() =>
-        new("Whether the lock is held is unknown: a node that stores it did not answer in time. Try again.") { IsTimeOut = true };
-
-    /// <summary>A node that is cut off, has crashed or has stopped cannot remove the entry of its failed call.</summary>
-    private async Task ThrowIfCallerIsUnresponsiveAsync(byte[] key, CancellationToken cancellationToken)
-    {
-        var stored = await _time.Rejoin(read(key).AsTask().WaitAsync(cancellationToken)).ConfigureAwait(false);
-        var (routing, origin) = (context.Routing.Current, stored is { } entry ? LockId.OriginOf(entry.Id.Span) : null);
-        var caller = routing.View.Members.FirstOrDefault(member => member.Record.Identity.Origin == origin);
-        if (origin is null || (caller is not null && routing.IsSelf(caller)))
-        {
-            return;
-        }
-
-        if (caller is { IsLive: true })
-        {
-            var ping = context.PeerClient.PingAsync(caller, routing, context.Replication.Timeouts.VoterReply).AsTask();
-            if (await _time.Rejoin(ping.WaitAsync(cancellationToken)).ConfigureAwait(false) is not PeerFault)
-            {
-                return;
-            }
-        }
-
-        throw new DistCacheUnavailableException(
-            $"Whether the lock is held is unknown: {caller?.Name.ToString() ?? "a former member"} has asked for it, and does not answer. "
-                + "Try again. The lock is free at the latest when the lease of that call ends."
-        );
-    }
-
-    /// <summary>
     /// Takes the lock's entry. While a new node has no slots yet, the members may disagree on the lock's leader. That must not crash an
     /// application which takes a lock at startup.
     /// </summary>
@@ -337,24 +248,6 @@ internal sealed class LockCalls(
             catch (DistCacheUnavailableException exception) when (isStarting && exception.IsTimeOut)
             {
                 await _time.DelayAsync(StartRetry, cancellationToken).ConfigureAwait(false);
-            }
-        }
-    }
-
-    private async ValueTask<CacheLock?> AskOnceAsync(LockCall call, CancellationToken cancellationToken)
-    {
-        var attempt = BeginAttempt(call, waiter: null, cancellationToken);
-        var hasWaited = !attempt.Reply.IsCompleted;
-        try
-        {
-            return ResultOf(call, attempt, await attempt.Reply.ConfigureAwait(false));
-        }
-        finally
-        {
-            // Leave the thread that leads the key, which the caller's code might block.
-            if (hasWaited)
-            {
-                await _time.Yield();
             }
         }
     }
