@@ -100,7 +100,7 @@ internal sealed class FailedClaimScenarios : MajorityScenario
     /// <summary>The first caller gets its entry late, so it restarts the lease before it asks for its confirmation.</summary>
     [Test]
     public void Entry_OfACallerThatWaitsForTheSameSlowLeader_IsAHolderOnlyIfItsCallSucceeds(
-        [Values(1.1, 2, 3, 4.5)] double replySeconds,
+        [Values(0.6, 0.8, 1.1, 2, 3, 4.5)] double replySeconds,
         [Values] bool isRestartLost
     )
     {
@@ -111,9 +111,10 @@ internal sealed class FailedClaimScenarios : MajorityScenario
         Simulation.Network.Loses = message =>
             isRestartLost && Open(message) is CompareAndSetRequest { Remove: false, Condition: AtomicCondition.Version };
 
-        var first = Call(Nodes[2]);
+        var options = new CacheLockOptions { Lease = (replySeconds < 1 ? 5 : 30) * Second };
+        var first = Call(Nodes[2], options);
         Simulation.Run(Second / 10);
-        var second = Call(Nodes[3]);
+        var second = Call(Nodes[3], options);
         Simulation.RunUntil(() => first.IsCompleted && second.IsCompleted, 60 * Second, "both calls end");
 
         Assert.That(first is { IsCompletedSuccessfully: true, Result: not null }, Is.EqualTo(!isRestartLost), Simulation.Describe);

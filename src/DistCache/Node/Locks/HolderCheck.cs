@@ -72,7 +72,7 @@ internal sealed class HolderCheck(
                 return held;
             }
 
-            if (_time.GetElapsedTime(askedAt) > context.Replication.Timeouts.Operation)
+            if (_time.GetElapsedTime(askedAt) > LockLease.SlowReplyOf(call, context.Replication.Timeouts))
             {
                 // The other caller waits for the same leader while it restarts its lease, and may still fail.
                 doubtedSince = _time.GetTimestamp();

@@ -67,10 +67,7 @@ internal sealed class LockLease : ILockLease
         _time = context.Time;
         _random = context.Random;
         _logger = context.Logger;
-        var timeouts = context.Replication.Timeouts;
-        _slowReply = TimeSpan.FromTicks(
-            Math.Clamp(((1 - ReliedOn) * call.FirstLease).Ticks, timeouts.ReplicaReply.Ticks, timeouts.Operation.Ticks)
-        );
+        _slowReply = SlowReplyOf(call, context.Replication.Timeouts);
         _coordinator = locks.Coordinator;
         _quorum = locks.Quorum;
         _needsQuorum = _quorum.IsNeeded;
@@ -92,6 +89,10 @@ internal sealed class LockLease : ILockLease
     public bool IsWorn => _time.GetElapsedTime(_tenure.Start.Timestamp) > _slowReply;
 
     public bool HasMetSlowVoters { get; private set; }
+
+    /// <summary>A lease that is granted later than this is restarted before the caller gets the lock.</summary>
+    public static TimeSpan SlowReplyOf(LockCall call, Timeouts timeouts) =>
+        TimeSpan.FromTicks(Math.Clamp(((1 - ReliedOn) * call.FirstLease).Ticks, timeouts.ReplicaReply.Ticks, timeouts.Operation.Ticks));
 
     public Exception? Refusal =>
         _lastClaim switch
