@@ -79,8 +79,9 @@ internal sealed class BootstrapRules(NodeContext context, LocalVoter localVoter,
         localVoter.State.Self.Fences && (!_gone.IsSourceTrusted || (MayBePartial(survey) && survey.FindUnaccounted(FindRivals()).Any()));
 
     /// <summary>
-    /// Whether service discovery may never list some servers. If the previous voters relied on it, an omission counts only after the
-    /// maximum lag. Otherwise a stale answer would create voters that service discovery cannot declare gone.
+    /// Whether service discovery may never list some servers. If the previous voters relied on it, a recent omission does not
+    /// count, because a stale answer would create voters that service discovery cannot declare gone. The new voters then need to be listed
+    /// within their first lease.
     /// </summary>
     private bool MayBePartial(Survey survey) =>
         survey.States.Any(static state => state.ReliedOnDiscovery) ? _gone.Listing.OverlooksServer : !_gone.Listing.ListsAllServers;
