@@ -1,5 +1,7 @@
 using System.Globalization;
+using DistCache.Protocol;
 using DistCache.Simulation.Commits;
+using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Atomic;
 
@@ -33,10 +35,32 @@ public sealed class SuspicionLimitScenarios
         Assert.That(losses, Is.Empty, $"{losses.Count} of 15");
     }
 
+    /// <summary>Before the leader's restart, its replica has the update. The new process gets a duplicate before it has joined.</summary>
+    [Test]
+    public void Update_WhoseDuplicateReachesTheRestartedLeader_IsAppliedOnce([Range(1, 5)] int seed)
+    {
+        using var port = Form(servers: 3, seed);
+        Assert.That(port.Await(PortCluster.RunAsync(port.Caller, Increment)), Is.EqualTo("1"));
+        port.Simulation.Network[port.Caller.Address, port.Leader.Address] = new(TimeSpan.Zero, 8 * Step, Duplication: 1);
+        var isCopied = false;
+        port.Simulation.Network.Sent = (_, message) => isCopied |= message is StampedRequest { Request: AtomicCopyRequest };
+        port.Simulation.Network.Loses = static message => message is StampedReply { Reply: AtomicReply };
+        var call = PortCluster.RunAsync(port.Caller, Increment);
+        port.Simulation.RunUntil(() => isCopied, 20 * Step, "the leader applies the update");
+        port.Leader.Crash(isMachineOff: true);
+        port.Simulation.Network.Loses = null;
+        port.Leader.Start();
+        port.Simulation.Run(TimeSpan.FromSeconds(10));
+        port.Await(call);
+
+        Assert.That(port.Ask("INCRBY {k}a 0"), Is.EqualTo("2"));
+    }
+
     /// <summary>No partition happens, and no update can be acknowledged without the survivor.</summary>
     [Test]
     public void Survivor_OfTwoCrashesThatIsSuspectedOnce_GoesOn(
-        [Values(0, 1.5)] double pauseSeconds,
+        [Values(0, 1.5, 2)] double awaySeconds,
+        [Values] bool isCutOff,
         [Values(3, 4)] int servers,
         [Range(3, 5)] int replacedAfterSeconds
     )
@@ -52,10 +76,16 @@ public sealed class SuspicionLimitScenarios
         cluster.AddServer().Start();
         cluster.AddServer().Start();
         port.Simulation.Run(TimeSpan.FromSeconds(1));
-        if (pauseSeconds > 0)
+        if (isCutOff)
+        {
+            cluster.Members.Isolate(port.Leader);
+            port.Simulation.Run(TimeSpan.FromSeconds(awaySeconds));
+            port.Simulation.Network.Heal();
+        }
+        else if (awaySeconds > 0)
         {
             port.Leader.Pause();
-            port.Simulation.Run(TimeSpan.FromSeconds(pauseSeconds));
+            port.Simulation.Run(TimeSpan.FromSeconds(awaySeconds));
             port.Leader.Resume();
         }
 

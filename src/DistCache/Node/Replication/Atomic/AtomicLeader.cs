@@ -109,12 +109,13 @@ internal sealed class AtomicLeader(
         var first = recent.GetOrAdd(request.Id, change.Task);
         if (ReferenceEquals(first, change.Task))
         {
-            if (mayLead && !PrecedesStart(request))
+            var mayBeApplied = PrecedesStart(request);
+            if (mayLead && !mayBeApplied)
             {
                 return await LeadAsync(from.Name, change).ConfigureAwait(false);
             }
 
-            change.SetResult(new AtomicReply(mayLead ? AtomicOutcome.Refused : refusal, routingManager.Current.SlotMap.Hash));
+            change.SetResult(new AtomicReply(mayBeApplied ? AtomicOutcome.Unknown : refusal, routingManager.Current.SlotMap.Hash));
         }
 
         return await first.ForOneWaiter().ConfigureAwait(false);
@@ -154,9 +155,13 @@ internal sealed class AtomicLeader(
         }
     }
 
-    /// <summary>An earlier process at this address may have applied such a request, and this one does not remember that.</summary>
+    /// <summary>
+    /// An earlier process at this address may have applied such a request, and this one does not remember that. A request past its deadline
+    /// is refused as usual, because this node's clock may only be ahead.
+    /// </summary>
     private bool PrecedesStart(AtomicRequest request) =>
-        (long)(clock.Current - request.Id.Clock) >> HybridClock.CounterBits > time.GetElapsedTime(_startedAt).TotalMilliseconds;
+        clock.Current <= request.Deadline
+        && (long)(clock.Current - request.Id.Clock) >> HybridClock.CounterBits > time.GetElapsedTime(_startedAt).TotalMilliseconds;
 
     private Task<AtomicReply> LeadAsync(NodeName from, PendingAtomicOperation change) =>
         change.Request is CommitRequest several ? LeadCommitAsync(from, several, change)

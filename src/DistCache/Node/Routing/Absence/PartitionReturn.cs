@@ -43,8 +43,10 @@ internal sealed class PartitionReturn(int minimumMembers)
         _hasOtherReturned |= _wasOutnumbered && next.OtherServers.Any(server => HasReturned(server, old.View));
     }
 
-    private static bool HasReturned(Member server, MembershipView before) =>
+    /// <summary>A replacement that has joined since this node was outnumbered, and was only suspected, is no other side either.</summary>
+    private bool HasReturned(Member server, MembershipView before) =>
         server.State == MemberState.Alive
         && before.Find(server.Name) is { State: MemberState.Suspect or MemberState.Dead } missed
-        && missed.Record.Identity == server.Record.Identity;
+        && missed.Record.Identity == server.Record.Identity
+        && (missed.State == MemberState.Dead || _beforePartition?.Find(server.Name)?.Record.Identity == server.Record.Identity);
 }
