@@ -97,6 +97,30 @@ internal sealed class FailedClaimScenarios : MajorityScenario
         Assert.That(!wasHeldElsewhere || first is { IsCompletedSuccessfully: true, Result: not null }, Simulation.Describe);
     }
 
+    /// <summary>The first caller makes no progress during the pause, so the pause must not use up the doubt of the second.</summary>
+    [Test]
+    public void Entry_OfACallerThatIsPausedWithTheSecondCaller_IsNoHolder([Range(0, 2)] int caller, [Values(1.5, 2)] double pauseSeconds)
+    {
+        FormWarm();
+        Simulation.Network.Loses = static message => Open(message) is VoteRequest { Action: WitnessAction.Renew };
+        var first = Call(Nodes[caller]);
+        Simulation.Run(Second / 20);
+        var second = Call(Nodes[caller]);
+        Simulation.Run(Second / 20);
+        Nodes[caller].Pause();
+        Simulation.Run(pauseSeconds * Second);
+        Nodes[caller].Resume();
+        Simulation.Run(Second);
+        Assert.That(second is { IsCompletedSuccessfully: true, Result: null }, Is.False, Simulation.Describe);
+
+        Simulation.Network.Loses = null;
+        Simulation.RunUntil(() => first.IsCompleted && second.IsCompleted, 10 * Second, "both calls end");
+        Assert.That(
+            new[] { first, second }.Count(static call => call is { IsCompletedSuccessfully: true, Result: not null }),
+            Is.EqualTo(1)
+        );
+    }
+
     /// <summary>The first caller gets its entry late, so it restarts the lease before it asks for its confirmation.</summary>
     [Test]
     public void Entry_OfACallerThatWaitsForTheSameSlowLeader_IsAHolderOnlyIfItsCallSucceeds(

@@ -33,7 +33,9 @@ internal sealed class HolderCheck(
     public async Task<CacheLock?> RunAsync(LockCall call, CancellationToken cancellationToken)
     {
         var startedAt = _time.GetTimestamp();
-        var (doubtedSince, retries, lateReplies) = (startedAt, 0, 0);
+        var (doubtedSince, retries, lateRounds) = (startedAt, 0, 0);
+        var slowReply = LockLease.SlowReplyOf(call, context.Replication.Timeouts);
+        var (roundBeganAt, delay) = (startedAt, TimeSpan.Zero);
         while (true)
         {
             var result = await _time.Rejoin(locks.Quorum.ProbeAsync(call.Key).WaitAsync(cancellationToken)).ConfigureAwait(false);
@@ -41,6 +43,7 @@ internal sealed class HolderCheck(
             {
                 // The other caller waits for the same voters, so its entry proves nothing yet.
                 (doubtedSince, retries) = (_time.GetTimestamp(), 0);
+                roundBeganAt = doubtedSince;
                 continue;
             }
 
@@ -49,9 +52,14 @@ internal sealed class HolderCheck(
                 return result == Confirmation.Held ? null : throw calls.FailureOf(result);
             }
 
-            if (lateReplies > LockCalls.MaximumLateGrants)
+            if (_time.GetElapsedTime(roundBeganAt) - delay > slowReply)
             {
-                throw FailureOfSlowOwner();
+                // The other caller may wait for the same slow leader, or share a pause of this process, and can still fail.
+                doubtedSince = _time.GetTimestamp();
+                if (++lateRounds > LockCalls.MaximumLateGrants)
+                {
+                    throw FailureOfSlowOwner();
+                }
             }
 
             if (!locks.Quorum.NeedsMajority || (retries > 0 && _time.GetElapsedTime(doubtedSince) > MaximumDoubt))
@@ -65,18 +73,11 @@ internal sealed class HolderCheck(
                 return null;
             }
 
-            await _time.DelayAsync(DoubtDelays.DelayAfter(retries++, context.Random), cancellationToken).ConfigureAwait(false);
-            var askedAt = _time.GetTimestamp();
+            (roundBeganAt, delay) = (_time.GetTimestamp(), DoubtDelays.DelayAfter(retries++, context.Random));
+            await _time.DelayAsync(delay, cancellationToken).ConfigureAwait(false);
             if (await calls.AskOnceAsync(call, cancellationToken).ConfigureAwait(false) is { } held)
             {
                 return held;
-            }
-
-            if (_time.GetElapsedTime(askedAt) > LockLease.SlowReplyOf(call, context.Replication.Timeouts))
-            {
-                // The other caller waits for the same leader while it restarts its lease, and may still fail.
-                doubtedSince = _time.GetTimestamp();
-                lateReplies++;
             }
         }
     }
