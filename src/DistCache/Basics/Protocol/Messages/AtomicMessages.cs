@@ -38,6 +38,9 @@ internal abstract record AtomicRequest(ReadOnlyMemory<byte> Key, ulong SlotMapHa
 
     public override PeerChannel Channel => PeerChannel.Data;
 
+    /// <summary>The <see cref="Deadline"/>. If there is none, it follows from the receiver's <paramref name="timeout"/>.</summary>
+    public ulong EffectiveDeadline(TimeSpan timeout) => Deadline != 0 ? Deadline : HybridClock.Add(Id.Clock, timeout + ExtraTime);
+
     /// <summary>Whether the next version's clock serves as a fencing token; see <see cref="KeyTraits.UniqueClocks"/>.</summary>
     public virtual bool NeedsUniqueClock(in AtomicState held) => false;
 }

@@ -71,7 +71,8 @@ internal sealed class AtomicLeader(
     HybridClock clock,
     RunningWrites runningWrites,
     RetryTurns retryTurns,
-    TimeProvider time
+    TimeProvider time,
+    TimeSpan timeout
 )
 {
     /// <summary>Names this work in logs and metrics, so it does not follow the name of the class.</summary>
@@ -160,7 +161,7 @@ internal sealed class AtomicLeader(
     /// is refused as usual, because this node's clock may only be ahead.
     /// </summary>
     private bool PrecedesStart(AtomicRequest request) =>
-        clock.Current <= request.Deadline
+        clock.Current <= request.EffectiveDeadline(timeout)
         && (long)(clock.Current - request.Id.Clock) >> HybridClock.CounterBits > time.GetElapsedTime(_startedAt).TotalMilliseconds;
 
     private Task<AtomicReply> LeadAsync(NodeName from, PendingAtomicOperation change) =>

@@ -199,13 +199,8 @@ internal sealed class AtomicRound(
     /// The deadline bounds the version, not the moment of storing. So this node may be paused at any point, and its wall clock may be
     /// wrong: what it stores still loses against each write that began after the deadline.
     /// </summary>
-    private bool IsInTime(PendingAtomicOperation change, EntryVersion version)
-    {
-        var request = change.Request;
-        var deadline =
-            request.Deadline != 0 ? request.Deadline : HybridClock.Add(request.Id.Clock, context.Replication.Timeout + request.ExtraTime);
-        return version.Clock <= deadline;
-    }
+    private bool IsInTime(PendingAtomicOperation change, EntryVersion version) =>
+        version.Clock <= change.Request.EffectiveDeadline(context.Replication.Timeout);
 
     private bool IsAnyInTime(EntryVersion version)
     {

@@ -95,14 +95,14 @@ internal sealed class AtomicTests
         Assert.That(second, Is.EqualTo(first));
     }
 
-    /// <summary>An earlier process may have applied it, so a refusal would make the caller apply it again.</summary>
+    /// <summary>An earlier process may have applied it, so a refusal would make the caller apply it again. Release 0.2 sends no deadline.</summary>
     [Test]
-    public async Task Increment_ThatWasSentBeforeItsLeaderStarted_HasAnUnknownOutcome()
+    public async Task Increment_ThatWasSentBeforeItsLeaderStarted_HasAnUnknownOutcome([Values] bool hasDeadline)
     {
         using var cluster = new InMemoryCluster("a");
         var caller = cluster.Nodes[0];
         var old = new EntryVersion(caller.Clock.Next(), 5);
-        var deadline = HybridClock.Add(old.Clock, cluster.Options.Timeout);
+        var deadline = hasDeadline ? HybridClock.Add(old.Clock, cluster.Options.Timeout) : 0;
         cluster.Time.Advance(TimeSpan.FromMilliseconds(100));
         var leader = cluster.Add("b", 1);
         cluster.Settle(caller, leader);
