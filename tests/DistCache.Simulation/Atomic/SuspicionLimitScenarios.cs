@@ -62,7 +62,7 @@ public sealed class SuspicionLimitScenarios
         [Values(0, 1.5, 2)] double awaySeconds,
         [Values] bool isCutOff,
         [Values(3, 4)] int servers,
-        [Range(3, 5)] int replacedAfterSeconds
+        [Range(0, 5)] int replacedAfterSeconds
     )
     {
         using var port = Form(servers, seed: 1);

@@ -43,7 +43,7 @@ internal sealed class PartitionReturn(int minimumMembers)
         _hasOtherReturned |= _wasOutnumbered && next.OtherServers.Any(server => HasReturned(server, old.View));
     }
 
-    /// <summary>A replacement that has joined since this node was outnumbered, and was only suspected, is no other side either.</summary>
+    /// <summary>A replacement that is not in <see cref="_beforePartition"/>, and was only suspected, is no other side either.</summary>
     private bool HasReturned(Member server, MembershipView before) =>
         server.State == MemberState.Alive
         && before.Find(server.Name) is { State: MemberState.Suspect or MemberState.Dead } missed
