@@ -100,7 +100,10 @@ internal sealed class HolderCheck(
     }
 
     private static DistCacheUnavailableException FailureOfSlowOwner() =>
-        new("Whether the lock is held is unknown: a node that stores it did not answer in time. Try again.") { IsTimeOut = true };
+        new("Whether the lock is held is unknown: a node that stores it did not answer in time, or this process stalled. Try again.")
+        {
+            IsTimeOut = true,
+        };
 
     /// <summary>A node that is cut off, has crashed or has stopped cannot remove the entry of its failed call.</summary>
     private async Task ThrowIfCallerIsUnresponsiveAsync(byte[] key, CancellationToken cancellationToken)
