@@ -75,6 +75,20 @@ public sealed class AbsentMembersTests
         Assert.That(CutOff, Has.Count.EqualTo(1));
     }
 
+    /// <summary>The member dies again before it is back in the slot map, so the wait for its slots still has the first row.</summary>
+    [Test]
+    public void AwaitedMember_ThatReturnsBrieflyAndIsThenGone_HasEndedInTheEarlierRowToo()
+    {
+        See(MemberState.Dead);
+        var (awaited, unrelated) = (Track(), _absent.Track(new(NodeName.Parse("c"), 1), new("host", 3)));
+        See(MemberState.Alive, MemberState.Dead);
+
+        _absent.MarkGone(_absent.FindUndecided().Single(static row => row.Identity == Other.Record.Identity));
+
+        Assert.That(awaited.State, Is.EqualTo(AbsenceState.Ended));
+        Assert.That(unrelated.State, Is.EqualTo(AbsenceState.Unconfirmed));
+    }
+
     [Test]
     public void Unresponsiveness_AgainOrAfterTheEnd_IsNoNews()
     {

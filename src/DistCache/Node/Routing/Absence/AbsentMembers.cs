@@ -26,6 +26,9 @@ internal sealed class AbsentMembers(TimeProvider time)
 
     private readonly Lock _lock = new();
     private readonly List<AbsentMember> _rows = [];
+
+    /// <summary>The row of each wait. If its member has returned meanwhile, it is no longer in <see cref="_rows"/>.</summary>
+    private readonly List<AbsentMember> _tracked = [];
     private HashSet<NodeIdentity> _leaving = [];
     private long? _lastCutOffEnd;
 
@@ -76,7 +79,9 @@ internal sealed class AbsentMembers(TimeProvider time)
     {
         lock (_lock)
         {
-            return FindOrAddLocked(identity, address);
+            var row = FindOrAddLocked(identity, address);
+            _tracked.Add(row);
+            return row;
         }
     }
 
@@ -87,6 +92,7 @@ internal sealed class AbsentMembers(TimeProvider time)
     {
         lock (_lock)
         {
+            _tracked.Remove(member);
             member.State = AbsenceState.Unconfirmed;
             if (member.DiedAt is null)
             {
@@ -182,7 +188,10 @@ internal sealed class AbsentMembers(TimeProvider time)
         lock (_lock)
         {
             NoteEndLocked(member);
-            (member.HasStoppedPublishing, member.IsGone) = (true, true);
+            foreach (var row in _tracked.Where(row => row.Identity == member.Identity).Append(member))
+            {
+                (row.HasStoppedPublishing, row.IsGone) = (true, true);
+            }
         }
     }
 
